@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use tokio::runtime::Runtime;
-use wmall_chain::{Config, OPAQUE_AT_ONCE, run_with_opaque_load};
+use wmall_chain::{Config, OPAQUE_TRANSACTIONS_PER_ENVELOPE, run_with_opaque_load};
 use wmall_devnet::{Devnet, NodeKind};
 
 use crate::child::{Child, serve_requests};
@@ -69,7 +69,7 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     }
 
     let what = format!(
-        "opaque transactions of 512 B, {OPAQUE_AT_ONCE} per envelope, no RPC, {} validators",
+        "opaque transactions of 512 B, {OPAQUE_TRANSACTIONS_PER_ENVELOPE} per envelope, no RPC, {} validators",
         validators.len()
     );
     let mut ordered_within = |time| {
@@ -95,7 +95,8 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         MEASURE_SECONDS,
     )))?;
     ensure!(!times.is_empty(), "nothing was ordered");
-    let rate = (times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64();
+    let rate =
+        (times.len() * OPAQUE_TRANSACTIONS_PER_ENVELOPE) as f64 / started.elapsed().as_secs_f64();
     let p50 = median(times);
 
     if validators.len() == 4 {

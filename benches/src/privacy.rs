@@ -214,7 +214,7 @@ fn range_proofs(report: &mut Report) -> Result<()> {
         all.push(unsigned);
     }
 
-    let library = amount::library_batch(&claims);
+    let library = amount::baseline_batch_verifier(&claims);
     let all = Vec::from_iter(&all);
     ensure!(
         library() && Modules.verify_proofs(&all) == [true; PROOFS_PER_BLOCK],

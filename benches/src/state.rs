@@ -124,7 +124,7 @@ pub(crate) fn measure_updates(
             .map(|key| (key, Some(vec![value; VALUE_BYTES])))
             .collect();
         let pages = update(&CachedPages(&upper, &disk), &writes)?.pages;
-        upper.note(&pages);
+        upper.update_cached_pages(&pages);
         let bytes = pages.values().flatten().map(Vec::len).sum();
         let changes: Changes = pages
             .into_iter()

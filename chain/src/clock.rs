@@ -38,7 +38,7 @@ impl Clock {
     }
 
     /// Returns the absolute difference between this clock and the wall clock, in milliseconds.
-    pub(crate) fn off_by_ms(&self) -> u64 {
+    pub(crate) fn wall_clock_offset_ms(&self) -> u64 {
         self.now().0.abs_diff(wmall_runtime::clock::now_ms())
     }
 }

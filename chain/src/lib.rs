@@ -52,6 +52,6 @@ pub use storage::snapshots::{SuccessionError, check_succession, succeed};
 pub use storage::upper_pages::UpperPages;
 #[cfg(feature = "testing")]
 pub use testing::{
-    EmptyValidator, Interface, OPAQUE_AT_ONCE, SnapshotTrial, execute_blocks, read_any_frame,
-    run_with_opaque_load,
+    EmptyValidator, OPAQUE_TRANSACTIONS_PER_ENVELOPE, RpcFuzzHarness, SnapshotTrial,
+    execute_blocks, read_any_frame, run_with_opaque_load,
 };

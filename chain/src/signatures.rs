@@ -77,7 +77,7 @@ impl BatchChecker {
 pub(crate) type TransactionWithId = (Transaction, TransactionId);
 
 /// Decodes transactions, and runs all checks that do not need the state. Returns a result for each.
-pub(crate) fn check_each<B: AsRef<[u8]>>(
+pub(crate) fn decode_and_verify_transactions<B: AsRef<[u8]>>(
     chain: &ChainId,
     all: &[B],
 ) -> Vec<Result<TransactionWithId, Rejected>> {
@@ -147,7 +147,7 @@ mod tests {
 
         let good = |all: &[Transaction]| -> Vec<bool> {
             let bytes: Vec<_> = all.iter().map(encode).collect();
-            check_each(&chain, &bytes)
+            decode_and_verify_transactions(&chain, &bytes)
                 .iter()
                 .map(Result::is_ok)
                 .collect()
@@ -178,10 +178,14 @@ mod tests {
 
         let mut all: Vec<Transaction> = (0..5).map(sign).collect();
         let bytes = |all: &[Transaction]| all.iter().map(encode).collect::<Vec<_>>();
-        assert!(check_each(&chain, &bytes(&all)).iter().all(Result::is_ok));
+        assert!(
+            decode_and_verify_transactions(&chain, &bytes(&all))
+                .iter()
+                .all(Result::is_ok)
+        );
 
         all[3].signatures[0].signature[40] ^= 1;
-        let checked = check_each(&chain, &bytes(&all));
+        let checked = decode_and_verify_transactions(&chain, &bytes(&all));
         assert_eq!(checked.iter().filter(|found| found.is_ok()).count(), 4);
         assert_eq!(checked[3], Err(Rejected::Signature(0)));
     }

@@ -64,17 +64,17 @@ impl ConsensusStatus {
     }
 
     /// Returns the height up to which consensus regards the chain as archived.
-    pub(crate) fn persisted(&self) -> Sequence {
+    pub(crate) fn archived_height(&self) -> Sequence {
         Sequence(self.report().persisted)
     }
 
     /// Returns the height that the validator must reach before it votes.
-    pub(crate) fn adopting(&self) -> Option<u64> {
+    pub(crate) fn height_required_to_vote(&self) -> Option<u64> {
         Some(self.adopting.load(Ordering::Relaxed)).filter(|height| *height > 0)
     }
 
     /// Sets or clears the height that the validator must reach before it votes.
-    pub(crate) fn set_adopting(&self, height: Option<Sequence>) {
+    pub(crate) fn set_height_required_to_vote(&self, height: Option<Sequence>) {
         self.adopting
             .store(height.map_or(0, |height| height.0), Ordering::Relaxed);
     }

@@ -19,7 +19,7 @@ use crate::network::{Hello, Request, Response};
 
 pub use empty::EmptyValidator;
 pub use execution::execute_blocks;
-pub use opaque::{OPAQUE_AT_ONCE, run_with_opaque_load};
+pub use opaque::{OPAQUE_TRANSACTIONS_PER_ENVELOPE, run_with_opaque_load};
 pub use trial::SnapshotTrial;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -55,12 +55,12 @@ pub fn read_any_frame(bytes: &[u8]) {
 }
 
 /// The RPC API of a validator without peers, for fuzzing.
-pub struct Interface {
+pub struct RpcFuzzHarness {
     runtime: tokio::runtime::Runtime,
     methods: Methods,
 }
 
-impl Interface {
+impl RpcFuzzHarness {
     /// Creates a validator for `genesis` in an empty directory.
     pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()

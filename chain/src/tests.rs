@@ -23,9 +23,9 @@ use wmall_rbft::{Epoch, Zip215};
 use wmall_runtime::{Shutdown, ports};
 
 use crate::node::init::init;
-use crate::node::parts::Parts;
-use crate::node::run::run_on;
-use crate::node::start::{open, real_disks};
+use crate::node::parts::ValidatorParts;
+use crate::node::run::run_on_disks;
+use crate::node::start::{open_data_dir, real_disks};
 use crate::{Config, FollowersConfig, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError};
 
 mod amnesia;
@@ -45,7 +45,7 @@ pub(crate) struct RunningValidator {
     shutdown: Shutdown,
     task: JoinHandle<Result<(), RunError>>,
     /// Receives the validator's parts for each attempt to start it.
-    parts_receivers: mpsc::Receiver<oneshot::Receiver<Weak<Parts>>>,
+    parts_receivers: mpsc::Receiver<oneshot::Receiver<Weak<ValidatorParts>>>,
 }
 
 /// A test chain whose validators run in this process and are addressed by index.
@@ -212,7 +212,7 @@ impl Chain {
                     .map_or_else(|| real_disks(&config.raw.data_dir), crash::simulated_disks);
                 let (inside, parts) = oneshot::channel();
                 let _ = tries.send(parts);
-                match run_on(config.clone(), disks, stop.clone(), inside).await {
+                match run_on_disks(config.clone(), disks, stop.clone(), inside).await {
                     // Within one process, the previous run's sockets take a moment to close.
                     Err(RunError::Listen { .. } | RunError::Endpoint { .. }) => {
                         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -232,7 +232,7 @@ impl Chain {
     }
 
     /// Starts a validator, and returns its parts.
-    pub(crate) async fn start_with_parts(&mut self, i: usize) -> Arc<Parts> {
+    pub(crate) async fn start_with_parts(&mut self, i: usize) -> Arc<ValidatorParts> {
         self.start(i);
         self.client(i).await;
         let last = self.running[i]
@@ -365,9 +365,9 @@ impl Chain {
     }
 
     /// Opens the data directory of a stopped validator.
-    pub(crate) fn parts_of(&self, i: usize) -> Arc<Parts> {
+    pub(crate) fn parts_of(&self, i: usize) -> Arc<ValidatorParts> {
         let key = KeyFile::load(&self.configs[i].raw.key).unwrap();
-        open(
+        open_data_dir(
             &self.configs[i],
             &real_disks(&self.data_dir(i)),
             &key,

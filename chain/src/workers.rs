@@ -16,7 +16,7 @@ const MIN_THREADS: usize = 2;
 const MAX_THREADS: usize = 16;
 
 /// Number of processors, within those bounds. Cached, because querying it reads several files.
-pub(crate) static PROCESSORS: LazyLock<usize> = LazyLock::new(|| {
+pub(crate) static PROCESSOR_COUNT: LazyLock<usize> = LazyLock::new(|| {
     std::thread::available_parallelism()
         .map_or(MIN_THREADS, usize::from)
         .clamp(MIN_THREADS, MAX_THREADS)
@@ -45,7 +45,7 @@ impl WorkerShare {
     /// Creates the job limit for one client connection, which may use half of the threads that
     /// serve clients.
     pub(crate) fn new_for_client() -> Self {
-        Self(Arc::new(Semaphore::new(*PROCESSORS)))
+        Self(Arc::new(Semaphore::new(*PROCESSOR_COUNT)))
     }
 
     /// Runs `future`, and counts every job that it submits to a pool against this share.
@@ -130,7 +130,7 @@ pub(crate) struct Workers {
 
 impl Default for Workers {
     fn default() -> Self {
-        let threads = *PROCESSORS;
+        let threads = *PROCESSOR_COUNT;
         let [votes, views, batches, reads, followers] =
             ["votes", "views", "batches", "reads", "followers"]
                 .map(|name| WorkerPool::new(name, threads));

@@ -46,7 +46,7 @@ pub(crate) fn capacities(disks: &[CapacityInputs], kept: u64) -> Vec<u64> {
         .collect();
     order.sort_by_key(|&i| (disks[i].file_system.map(|(device, _)| device), wants(i)));
 
-    for file_system in order.chunk_by(|&a, &b| device(disks, a) == device(disks, b)) {
+    for file_system in order.chunk_by(|&a, &b| device_id(disks, a) == device_id(disks, b)) {
         let free = file_system
             .iter()
             .filter_map(|&i| disks[i].file_system)
@@ -67,7 +67,7 @@ pub(crate) fn capacities(disks: &[CapacityInputs], kept: u64) -> Vec<u64> {
     capacities
 }
 
-fn device(disks: &[CapacityInputs], i: usize) -> Option<u64> {
+fn device_id(disks: &[CapacityInputs], i: usize) -> Option<u64> {
     disks[i].file_system.map(|(device, _)| device)
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct BadPiece {
 }
 
 /// Reports bad pieces to the metadata nodes until the channel closes.
-pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<BadPiece>) {
+pub(crate) async fn report_bad_pieces(metadata: Arc<Members>, mut bad: mpsc::Receiver<BadPiece>) {
     while let Some(BadPiece { disk, key, doubted }) = bad.recv().await {
         let Some(id) = disk.id() else { continue };
 

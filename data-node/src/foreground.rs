@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 pub(crate) const CLIENT_ACTIVE_WINDOW: Duration = Duration::from_millis(200);
 /// While clients are active, a scrub or backfill fetch is slowed by this factor: after working for
 /// some time, it pauses for `SHARE - 1` times as long.
-const SHARE: u32 = 4;
+const THROTTLE_SLOWDOWN_FACTOR: u32 = 4;
 /// Read size for fetching from a nearby peer while clients are active. It costs well under a millisecond of
 /// CPU on each side.
-const SMALL_STEP: u32 = 64 << 10;
+const MIN_THROTTLED_READ_BYTES: u32 = 64 << 10;
 /// Maximum read size for fetching from a distant peer while clients are active.
-const LARGEST_STEP: u32 = 1 << 20;
+const MAX_THROTTLED_READ_BYTES: u32 = 1 << 20;
 /// Round-trip time, in milliseconds, from which a peer counts as distant. Under load, even a nearby peer
 /// takes a few milliseconds.
-const NEAR_MS: u128 = 4;
+const DISTANT_PEER_RTT_MS: u128 = 4;
 /// Maximum length of a throttling pause.
 const MAX_THROTTLE_PAUSE: Duration = Duration::from_secs(2);
 
@@ -40,7 +40,7 @@ impl ForegroundLoad {
     }
 
     /// Records a client request.
-    pub(crate) fn record(&self, now: Instant) {
+    pub(crate) fn record_client_request(&self, now: Instant) {
         self.last_request_ms
             .fetch_max(self.since_start(now), Ordering::Relaxed);
     }
@@ -72,7 +72,7 @@ impl ForegroundLoad {
     /// Returns how long to pause after background work of duration `took`. Zero while clients are idle.
     pub(crate) fn throttle_pause(&self, took: Duration, now: Instant) -> Duration {
         if self.is_busy(now) {
-            (took * (SHARE - 1)).min(MAX_THROTTLE_PAUSE)
+            (took * (THROTTLE_SLOWDOWN_FACTOR - 1)).min(MAX_THROTTLE_PAUSE)
         } else {
             Duration::ZERO
         }
@@ -90,11 +90,11 @@ impl ForegroundLoad {
     /// While clients are active, reads are small so that they delay clients little. They grow with the
     /// round-trip time, since most of a read from a distant peer is idle waiting.
     pub(crate) fn read_size(&self, now: Instant, round_trip: Duration) -> u32 {
-        let far = (round_trip.as_millis() / NEAR_MS) as u32;
+        let far = (round_trip.as_millis() / DISTANT_PEER_RTT_MS) as u32;
         if self.is_busy(now) {
-            SMALL_STEP
+            MIN_THROTTLED_READ_BYTES
                 .saturating_mul(far.saturating_add(1))
-                .min(LARGEST_STEP)
+                .min(MAX_THROTTLED_READ_BYTES)
         } else {
             u32::MAX
         }
@@ -112,8 +112,8 @@ mod tests {
         let took = Duration::from_millis(10);
         assert_eq!(traffic.throttle_pause(took, at(5)), Duration::ZERO);
 
-        traffic.record(at(1000));
-        traffic.record(at(400));
+        traffic.record_client_request(at(1000));
+        traffic.record_client_request(at(400));
         assert_eq!(traffic.throttle_pause(took, at(1100)), 3 * took);
         assert_eq!(
             traffic.throttle_pause(Duration::from_secs(60), at(1100)),

@@ -30,7 +30,10 @@ impl FileSystemGauge {
     }
 
     /// Starts a measurement unless one is still running. Returns true if it started one.
-    fn begin(&mut self, measure: impl FnOnce() -> FileSystemSample + Send + 'static) -> bool {
+    fn start_measurement(
+        &mut self,
+        measure: impl FnOnce() -> FileSystemSample + Send + 'static,
+    ) -> bool {
         let idle = self.running.as_ref().is_none_or(JoinHandle::is_finished);
         if idle {
             let known = self.latest.clone();
@@ -55,7 +58,7 @@ pub(crate) async fn measure(gauges: &mut [FileSystemGauge], disks: &[Arc<DiskSto
     let mut begun = Vec::new();
     for (gauge, disk) in gauges.iter_mut().zip(disks) {
         let disk = disk.clone();
-        if gauge.begin(move || disk.measure_file_system()) {
+        if gauge.start_measurement(move || disk.measure_file_system()) {
             begun.push(gauge);
         }
     }
@@ -84,13 +87,16 @@ mod tests {
             ballast_bytes: 7,
             file_system: Some((1, 500)),
         };
-        assert!(gauge.begin(move || first));
+        assert!(gauge.start_measurement(move || first));
         gauge.wait().await;
         assert_eq!(gauge.latest(), first);
 
         let (answer, hung) = mpsc::channel::<FileSystemSample>();
-        assert!(gauge.begin(move || hung.recv().unwrap_or_default()));
-        assert!(!gauge.begin(FileSystemSample::default), "one at a time");
+        assert!(gauge.start_measurement(move || hung.recv().unwrap_or_default()));
+        assert!(
+            !gauge.start_measurement(FileSystemSample::default),
+            "one at a time"
+        );
         assert_eq!(gauge.latest(), first);
 
         let later = FileSystemSample {
@@ -100,6 +106,6 @@ mod tests {
         answer.send(later).unwrap();
         gauge.wait().await;
         assert_eq!(gauge.latest(), later);
-        assert!(gauge.begin(move || later));
+        assert!(gauge.start_measurement(move || later));
     }
 }

@@ -14,9 +14,9 @@ use wmall_proto::{ErrorCode, RpcError};
 use wmall_runtime::folder::write_durably;
 use wmall_transport::Members;
 
-const MARKER: &str = "grants-enforced";
+const ENFORCEMENT_MARKER_FILE: &str = "grants-enforced";
 /// Interval between requests for the key. It bounds how long a removed permission still works.
-const POLL: Duration = Duration::from_secs(1);
+const KEY_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between requests for the key, since any caller can trigger a request.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_millis(700);
@@ -44,7 +44,7 @@ pub(crate) struct GrantKeys {
 impl GrantKeys {
     /// Creates the cache, which keeps its marker file in `directory`.
     pub(crate) fn new(metadata: Arc<Members>, directory: PathBuf) -> Self {
-        let known = if directory.join(MARKER).exists() {
+        let known = if directory.join(ENFORCEMENT_MARKER_FILE).exists() {
             GrantEnforcement::Enforced(None)
         } else {
             GrantEnforcement::Nothing
@@ -58,8 +58,8 @@ impl GrantKeys {
     }
 
     /// Refreshes the key periodically until the task is aborted.
-    pub(crate) async fn follow(self: Arc<Self>) {
-        let mut ticks = tokio::time::interval(POLL);
+    pub(crate) async fn refresh_periodically(self: Arc<Self>) {
+        let mut ticks = tokio::time::interval(KEY_REFRESH_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
@@ -111,7 +111,7 @@ impl GrantKeys {
             .enforcement
             .write()
             .unwrap_or_else(PoisonError::into_inner) = next;
-        if is_enforced != self.directory.join(MARKER).exists() {
+        if is_enforced != self.directory.join(ENFORCEMENT_MARKER_FILE).exists() {
             self.update_marker(is_enforced).await;
         }
     }
@@ -184,8 +184,8 @@ impl GrantKeys {
     async fn update_marker(&self, is_enforced: bool) {
         let directory = self.directory.clone();
         let write = move || match is_enforced {
-            true => write_durably(&directory, MARKER, b"", 0o644),
-            false => std::fs::remove_file(directory.join(MARKER)),
+            true => write_durably(&directory, ENFORCEMENT_MARKER_FILE, b"", 0o644),
+            false => std::fs::remove_file(directory.join(ENFORCEMENT_MARKER_FILE)),
         };
 
         if let Ok(Err(error)) = wmall_tasks::blocking(write).await {

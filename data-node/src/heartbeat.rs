@@ -35,13 +35,13 @@ use crate::{gauge, topology_file};
 /// Normal interval between heartbeats.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Heartbeat interval during backfill, so that new work arrives promptly. Used only if the cluster map has at
-/// most `BUSY_ROWS` replica sets, since the leader scans all of them for each heartbeat.
+/// most `MAX_ROWS_FOR_FAST_HEARTBEATS` replica sets, since the leader scans all of them for each heartbeat.
 const BACKFILL_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
-const BUSY_ROWS: usize = 16_384;
+const MAX_ROWS_FOR_FAST_HEARTBEATS: usize = 16_384;
 /// Delay before retrying a failed registration or heartbeat.
-const RETRY: Duration = Duration::from_millis(300);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// Retry delay after a rejection that only an operator can resolve.
-const DENIED_RETRY: Duration = Duration::from_secs(5);
+const DENIED_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Minimum interval between saves of the cluster map. The map changes often during backfill, and a slightly
 /// stale copy is good enough.
 const SAVE_MAP_INTERVAL: Duration = Duration::from_secs(3);
@@ -52,7 +52,7 @@ const SCAN_PAUSE_FACTOR: u32 = 4;
 /// restart.
 const STAGED_SCAN_INTERVAL: Duration = Duration::from_secs(3600);
 /// Maximum number of corrupt pieces, and of disputed pieces, per report.
-const REPORT_PAGE: usize = 1024;
+const MAX_PIECES_PER_REPORT: usize = 1024;
 
 /// Sentinel for an unknown feed epoch. The metadata nodes never use this value.
 const UNKNOWN_EPOCH: u64 = u64::MAX - 1;
@@ -112,7 +112,7 @@ fn resume_position(positions: &[Option<(u64, u64)>]) -> (u64, u64) {
 /// allowed clock skew. This keeps a wrong clock elsewhere from expiring uploads early.
 ///
 /// Once the clocks agree, a later reconciliation scan applies the uncapped fence.
-fn bounded_fence(before_ms: u64, upload_grace_ms: u64, now_ms: u64) -> u64 {
+fn cap_upload_fence(before_ms: u64, upload_grace_ms: u64, now_ms: u64) -> u64 {
     let latest = now_ms
         .saturating_add(UPLOAD_SKEW_MS)
         .saturating_sub(upload_grace_ms);
@@ -138,7 +138,10 @@ impl HeartbeatLoop {
         work: watch::Sender<Vec<DiskId>>,
         ready: Arc<AtomicBool>,
     ) -> Self {
-        let positions: Vec<_> = disks.iter().map(|d| d.feed().ok().flatten()).collect();
+        let positions: Vec<_> = disks
+            .iter()
+            .map(|d| d.feed_position_and_epoch().ok().flatten())
+            .collect();
         let (feed, feed_epoch) = resume_position(&positions);
         disks
             .iter()
@@ -227,8 +230,8 @@ impl HeartbeatLoop {
 
                     match error.code {
                         ErrorCode::Unsafe | ErrorCode::OtherRelease => return Some(error),
-                        ErrorCode::Denied | ErrorCode::AlreadyExists => DENIED_RETRY,
-                        _ => RETRY,
+                        ErrorCode::Denied | ErrorCode::AlreadyExists => DENIED_RETRY_DELAY,
+                        _ => RETRY_DELAY,
                     }
                 }
             };
@@ -238,7 +241,7 @@ impl HeartbeatLoop {
     }
 
     /// Returns the delay until the next heartbeat.
-    fn pause(&self) -> Duration {
+    fn heartbeat_interval(&self) -> Duration {
         let rows: usize = self
             .map
             .get()
@@ -247,7 +250,7 @@ impl HeartbeatLoop {
             .values()
             .map(|table| table.rows.len())
             .sum();
-        if self.load.is_backfilling(Instant::now()) && rows <= BUSY_ROWS {
+        if self.load.is_backfilling(Instant::now()) && rows <= MAX_ROWS_FOR_FAST_HEARTBEATS {
             BACKFILL_HEARTBEAT_INTERVAL
         } else {
             HEARTBEAT_INTERVAL
@@ -261,7 +264,7 @@ impl HeartbeatLoop {
             max_bytes: d.config.max_bytes,
             incarnation: d.superblock.incarnation,
             public_key: ed25519_zebra::VerificationKey::from(&d.superblock.key).into(),
-            starts: d.starts(),
+            starts: d.start_count(),
             end: d.usage().end,
         };
         let registration = Registration {
@@ -281,7 +284,8 @@ impl HeartbeatLoop {
             Response::Registered(registered) if registered.len() == self.disks.len() => {
                 for (disk, RegisteredDisk { id, starts }) in self.disks.iter().zip(registered) {
                     let store = disk.clone();
-                    let raised = wmall_tasks::blocking(move || store.raise_starts(starts)).await;
+                    let raised =
+                        wmall_tasks::blocking(move || store.raise_start_count(starts)).await;
                     raised
                         .map_err(RpcError::internal)?
                         .map_err(RpcError::internal)?;
@@ -315,8 +319,8 @@ impl HeartbeatLoop {
                 end: usage.end,
                 writable: !usage.failed && !usage.full,
                 failed: usage.failed,
-                fenced_before_ms: d.fenced_before_ms(),
-                delay_ms: delay_ms(usage),
+                fenced_before_ms: d.upload_fence_ms(),
+                delay_ms: reported_latency_ms(usage),
                 scrub_late_ms: d.scrub_late_ms.load(Ordering::Relaxed),
             })
         };
@@ -328,7 +332,7 @@ impl HeartbeatLoop {
             .filter_map(disk)
             .collect();
         #[cfg(feature = "testing")]
-        let disks = crate::injected::heartbeats(disks);
+        let disks = crate::injected::falsify_heartbeats(disks);
 
         let heartbeat = Heartbeat {
             node: self.config.name.clone(),
@@ -359,7 +363,7 @@ impl HeartbeatLoop {
             upload_grace_ms,
         } = reply;
 
-        self.map.set_level(level);
+        self.map.set_capacity_level(level);
         self.map.set_time(topology.now_ms);
         self.upload_grace_ms = upload_grace_ms;
 
@@ -404,7 +408,7 @@ impl HeartbeatLoop {
             } => {
                 items.iter_mut().for_each(|item| {
                     if let FeedItem::Fenced { before_ms } = item {
-                        *before_ms = self.bounded_fence(*before_ms);
+                        *before_ms = self.cap_upload_fence(*before_ms);
                     }
                 });
                 // The fence has advanced, so staged pieces may have expired. Ask the metadata nodes which are
@@ -439,8 +443,10 @@ impl HeartbeatLoop {
         self.work.send_replace(work);
         Ok(match (more || delays_repairs, is_scanning) {
             (true, _) => Duration::ZERO,
-            (false, true) => self.pause().min(started.elapsed() * SCAN_PAUSE_FACTOR),
-            (false, false) => self.pause(),
+            (false, true) => self
+                .heartbeat_interval()
+                .min(started.elapsed() * SCAN_PAUSE_FACTOR),
+            (false, false) => self.heartbeat_interval(),
         })
     }
 
@@ -499,8 +505,8 @@ impl HeartbeatLoop {
         }));
     }
 
-    fn bounded_fence(&self, before_ms: u64) -> u64 {
-        bounded_fence(before_ms, self.upload_grace_ms, now_ms())
+    fn cap_upload_fence(&self, before_ms: u64) -> u64 {
+        cap_upload_fence(before_ms, self.upload_grace_ms, now_ms())
     }
 
     fn apply_feed(&mut self, items: Vec<FeedItem>, position: u64, epoch: u64) {
@@ -530,12 +536,12 @@ impl HeartbeatLoop {
                 self.metadata
                     .call(&MetadataRequest::ReportLoss { disk: id }.into())
                     .await?;
-                disk.loss_reported();
+                disk.mark_loss_reported();
             }
 
-            let corrupt = disk.take_corrupt(REPORT_PAGE);
-            let doubted = disk.take_doubted(REPORT_PAGE);
-            let asked = disk.take_requested();
+            let corrupt = disk.take_corrupt(MAX_PIECES_PER_REPORT);
+            let doubted = disk.take_pending_digest_checks(MAX_PIECES_PER_REPORT);
+            let asked = disk.take_missing_pieces();
             if !(corrupt.is_empty() && asked.is_empty() && doubted.is_empty()) {
                 let chunks = corrupt
                     .iter()
@@ -560,7 +566,7 @@ impl HeartbeatLoop {
 ///
 /// This is the current latency if it reaches `SLOW_DISK_MS`, which fails a health check by itself. Otherwise
 /// it is the sustained latency, which the leader compares with other disks.
-fn delay_ms(usage: &DiskUsage) -> u64 {
+fn reported_latency_ms(usage: &DiskUsage) -> u64 {
     let [now, lasting] = [usage.delay, usage.lasting_delay]
         .map(|delay| delay.as_millis().max(u128::from(!delay.is_zero())) as u64);
     if now >= SLOW_DISK_MS { now } else { lasting }
@@ -574,13 +580,13 @@ mod tests {
     fn fence_is_capped_by_the_local_clock() {
         const DAY: u64 = 86_400_000;
         let now = 1000 * DAY;
-        assert_eq!(bounded_fence(999 * DAY, DAY, now), 999 * DAY);
+        assert_eq!(cap_upload_fence(999 * DAY, DAY, now), 999 * DAY);
         assert_eq!(
-            bounded_fence(1400 * DAY, DAY, now),
+            cap_upload_fence(1400 * DAY, DAY, now),
             999 * DAY + UPLOAD_SKEW_MS
         );
         assert_eq!(
-            bounded_fence(7, DAY, 0),
+            cap_upload_fence(7, DAY, 0),
             0,
             "without a clock nothing is fenced"
         );

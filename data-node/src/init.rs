@@ -59,7 +59,7 @@ pub fn init(config: &Config, replace_all: bool) -> Result<Vec<String>, InitError
         if let Some(before) = known.last_seen(disk).filter(|_| !replace_all) {
             return Err(FormatError::absent(disk, before).into());
         }
-        format(config, &mut known, disk)?;
+        format_and_record_disk(config, &mut known, disk)?;
         formatted.push(disk.name.to_string());
     }
 
@@ -87,14 +87,18 @@ pub fn replace(config: &Config, name: &NodeName) -> Result<(), InitError> {
         });
     }
 
-    format(config, &mut load_known_disks(config)?, disk)
+    format_and_record_disk(config, &mut load_known_disks(config)?, disk)
 }
 
 fn load_known_disks(config: &Config) -> Result<KnownDisks, InitError> {
     KnownDisks::load(&config.raw.identity_dir).map_err(|source| known_disks_error(config, source))
 }
 
-fn format(config: &Config, known: &mut KnownDisks, disk: &DiskConfig) -> Result<(), InitError> {
+fn format_and_record_disk(
+    config: &Config,
+    known: &mut KnownDisks,
+    disk: &DiskConfig,
+) -> Result<(), InitError> {
     let made = Superblock::format(&disk.path)?;
     known
         .record(disk, made.incarnation)

@@ -40,7 +40,7 @@ pub(crate) fn active() -> InjectedFaults {
 }
 
 /// Applies the injected faults to outgoing disk heartbeats.
-pub(crate) fn heartbeats(mut disks: Vec<DiskHeartbeat>) -> Vec<DiskHeartbeat> {
+pub(crate) fn falsify_heartbeats(mut disks: Vec<DiskHeartbeat>) -> Vec<DiskHeartbeat> {
     if active().full {
         disks.iter_mut().for_each(|heartbeat| {
             heartbeat.used_bytes = u64::MAX;
@@ -56,7 +56,7 @@ pub(crate) struct InjectedDisk<D>(pub(crate) D);
 
 struct InjectedFile(Arc<dyn DiskFile>);
 
-fn sync(work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+fn sync_with_injected_delay(work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     if active().slow {
         std::thread::sleep(SLOW_SYNC_DELAY);
     }
@@ -123,11 +123,11 @@ impl DiskFile for InjectedFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        sync(|| self.0.sync_data())
+        sync_with_injected_delay(|| self.0.sync_data())
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        sync(|| self.0.sync_all())
+        sync_with_injected_delay(|| self.0.sync_all())
     }
 
     fn size(&self) -> io::Result<u64> {

@@ -10,13 +10,13 @@ use wmall_proto::{ErrorCode, RpcError};
 use crate::disk::{DiskStore, PieceLocation, PieceState};
 
 /// Maximum number of pieces per page.
-const PAGE: usize = 1024;
+const PIECES_PER_PAGE: usize = 1024;
 /// Number of leading bytes needed to recognize a manifest block.
-const HEAD: usize = 16;
+const MANIFEST_PREFIX_BYTES: usize = 16;
 
 /// Returns a page of the pieces on the node's disk at index `disk`. Blocking: reads the start of each piece
 /// whose length could be that of a manifest block.
-pub(crate) fn page(
+pub(crate) fn list_pieces(
     disks: &[Arc<DiskStore>],
     disk: u32,
     after: Option<&PoolChunk>,
@@ -30,8 +30,13 @@ pub(crate) fn page(
             format!("cannot read the index of disk {}: {e}", store.name),
         )
     };
-    let keys = store.pieces(after, PAGE).map_err(|e| failed(&e))?;
-    let next = keys.last().copied().filter(|_| keys.len() == PAGE);
+    let keys = store
+        .pieces(after, PIECES_PER_PAGE)
+        .map_err(|e| failed(&e))?;
+    let next = keys
+        .last()
+        .copied()
+        .filter(|_| keys.len() == PIECES_PER_PAGE);
 
     let mut pieces = Vec::with_capacity(keys.len());
     for key in keys {
@@ -45,7 +50,7 @@ pub(crate) fn page(
             slot: located.slot,
             shard: located.shard,
             committed: located.state == PieceState::Live,
-            block: is_block(store, &key, &located),
+            block: may_hold_manifest_block(store, &key, &located),
         });
     }
 
@@ -63,18 +68,18 @@ pub(crate) fn page(
 /// An unreadable replica gives false, since other replicas can be checked. In an erasure-coded
 /// chunk only the first shard has the identifying bytes. If that shard is corrupt, or too short to
 /// hold them, the result is therefore true.
-fn is_block(store: &DiskStore, key: &PoolChunk, located: &PieceLocation) -> bool {
+fn may_hold_manifest_block(store: &DiskStore, key: &PoolChunk, located: &PieceLocation) -> bool {
     let chunk_length = located.shard.map_or(located.length, |s| s.chunk_length);
-    if !may_be_block(chunk_length) || !located.fits(0) {
+    if !may_be_block(chunk_length) || !located.can_serve_slot(0) {
         return false;
     }
 
     let begins = || {
         store
-            .read(located, 0, HEAD)
+            .read(located, 0, MANIFEST_PREFIX_BYTES)
             .is_ok_and(|bytes| begins_block(&bytes))
     };
-    let short = (located.length as usize) < HEAD;
+    let short = (located.length as usize) < MANIFEST_PREFIX_BYTES;
     let doubtful =
         || located.shard.is_some() && (short || !matches!(store.check(key), Ok(PieceCheck::Good)));
     begins() || doubtful()

@@ -21,7 +21,7 @@ use wmall_transport::{BindError, Endpoint, Identity, IdentityError, Members, Ren
 use crate::backfill::Backfiller;
 use crate::backfill::limiter::FetchLimiter;
 use crate::config::Config;
-use crate::corrupt::report_bad;
+use crate::corrupt::report_bad_pieces;
 use crate::disk::{DiskError, DiskStore, FormatError, KnownDisks, max_open_files};
 use crate::foreground::ForegroundLoad;
 use crate::grant_keys::GrantKeys;
@@ -36,7 +36,7 @@ use crate::topology_cache::TopologyCache;
 use crate::topology_file;
 
 /// Capacity of the queue of bad pieces that are waiting to be reported.
-const BAD_QUEUE: usize = 1024;
+const BAD_PIECE_QUEUE_CAPACITY: usize = 1024;
 
 /// Error that prevents a data node from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
@@ -80,7 +80,8 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
     let directories = || config.raw.disks.iter().map(|d| d.path.as_path());
-    let saved_map = topology_file::newest(directories(), cluster).unwrap_or_else(Topology::empty);
+    let saved_map =
+        topology_file::load_newest(directories(), cluster).unwrap_or_else(Topology::empty);
     endpoint.set_revoked(&saved_map.revoked);
     let metadata = Arc::new(Members::new(endpoint.clone(), &config.raw.metadata));
     // The saved addresses may all be stale. The configured metadata nodes are then the fallback.
@@ -89,7 +90,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 
     let ready = Arc::new(AtomicBool::new(false));
     let (work, work_receiver) = watch::channel(Vec::new());
-    let (bad, bad_receiver) = mpsc::channel(BAD_QUEUE);
+    let (bad, bad_receiver) = mpsc::channel(BAD_PIECE_QUEUE_CAPACITY);
     let load = Arc::new(ForegroundLoad::new());
     let heartbeats = HeartbeatLoop::new(
         config.raw.clone(),
@@ -131,7 +132,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         metadata.clone(),
         config.raw.identity_dir.clone(),
     ));
-    let grant_refresh = wmall_tasks::spawn(grants.clone().follow());
+    let grant_refresh = wmall_tasks::spawn(grants.clone().refresh_periodically());
     let service = Arc::new(Service {
         grants,
         disks: disks.clone(),
@@ -167,7 +168,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     };
     let ranges = wmall_tasks::spawn(ranges.run(shutdown.clone()));
 
-    let reporter = wmall_tasks::spawn(report_bad(metadata, bad_receiver));
+    let reporter = wmall_tasks::spawn(report_bad_pieces(metadata, bad_receiver));
     let mut heartbeats = wmall_tasks::spawn(heartbeats.run(shutdown.clone()));
     let backfiller = wmall_tasks::spawn(backfiller.run(work_receiver, shutdown.clone()));
     tracing::info!(name = %config.raw.name, listen = %config.raw.listen, file_limit, "data node up");
@@ -181,7 +182,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         }
         () = endpoint.serve_with_tcp(service) => {}
         () = shutdown.requested() => {}
-        () = all_disks_failed(&disks) => std::process::abort(),
+        () = wait_until_all_disks_fail(&disks) => std::process::abort(),
     }
 
     reporter.abort();
@@ -281,7 +282,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
 ///
 /// It first waits a few heartbeats, so that the leader learns of the failure. The disks' pieces then do not
 /// count until they have been rechecked after a restart.
-async fn all_disks_failed(disks: &[Arc<DiskStore>]) {
+async fn wait_until_all_disks_fail(disks: &[Arc<DiskStore>]) {
     const POLL_INTERVAL: Duration = Duration::from_millis(200);
     const REPORT_GRACE: Duration = Duration::from_secs(4);
 

@@ -75,12 +75,12 @@ impl PutHandler {
         body: &mut Body,
     ) -> Result<PutOutcome, RpcError> {
         let from = holder.role;
-        check_sender(from, &request)?;
-        self.map.check_level(from)?;
-        let known = self.map_for(std::slice::from_ref(&request)).await?;
-        let (row, scheme) = placement(&known, &request)?;
-        check_form(from, &request, scheme)?;
-        let disk = self.admit(row, &request)?;
+        check_length_and_relays(from, &request)?;
+        self.map.check_capacity_level(from)?;
+        let known = self.cluster_map_for(std::slice::from_ref(&request)).await?;
+        let (row, scheme) = replica_set_and_scheme(&known, &request)?;
+        check_chunk_or_shard(from, &request, scheme)?;
+        let disk = self.writable_disk_for(row, &request)?;
 
         let encodes = is_encoded_here(&request, scheme);
         let memory = memory_needed(&request, scheme);
@@ -89,11 +89,11 @@ impl PutHandler {
         } else {
             &self.client_budget
         };
-        let reservation = budget.begin(holder, memory).await?;
+        let reservation = budget.admit_put(holder, memory).await?;
 
         let mut relays = Relays::new(self.endpoint.clone(), reservation.clone());
         let (shard, parts, crc) = if encodes {
-            let chunk = receive(&request, body, &relays, &reservation).await?;
+            let chunk = receive_and_verify(&request, body, &relays, &reservation).await?;
             reservation.grow_to(memory).await;
             let encoding = wmall_tasks::blocking(move || encode_shards(scheme, &chunk.parts));
             let (pieces, shards) = encoding.await.map_err(RpcError::internal)??;
@@ -105,7 +105,7 @@ impl PutHandler {
                 row,
                 &shards,
             );
-            relays.feed_each(&pieces);
+            relays.send_shards(&pieces);
 
             let own = usize::from(request.slot);
             let piece = pieces.get(own).cloned().ok_or_else(|| {
@@ -116,7 +116,7 @@ impl PutHandler {
         } else {
             relays.start(&request, request.length, &known, row, &[]);
             let ReceivedPiece { parts, crc } =
-                receive(&request, body, &relays, &reservation).await?;
+                receive_and_verify(&request, body, &relays, &reservation).await?;
             (request.shard, parts, crc)
         };
         reservation.stop_growing();
@@ -124,31 +124,33 @@ impl PutHandler {
 
         let header = header_of(&request, shard);
         let cold = !scheme.is_asked_first(&request.chunk, request.slot);
-        relays.write_own(request.slot, async move {
-            write(&disk, header, (parts, crc), cold, encodes).await
+        relays.spawn_local_write(request.slot, async move {
+            store_or_reuse_piece(&disk, header, (parts, crc), cold, encodes).await
         });
 
-        let (receipts, failures) = relays.receipts(receipts_wanted(&request, scheme)).await;
-        conclude(request.slot, PutOutcome { receipts, failures })
+        let (receipts, failures) = relays
+            .collect_receipts(receipts_wanted(&request, scheme))
+            .await;
+        fail_on_local_error(request.slot, PutOutcome { receipts, failures })
     }
 
     /// Issues a receipt for a piece that this node already stores, after verifying it. Waits for
     /// the read permit only if there is a piece to verify.
-    pub(crate) async fn claim<T>(
+    pub(crate) async fn claim_stored_piece<T>(
         &self,
         from: Role,
         request: PutRequest,
         permit: impl Future<Output = Result<T, RpcError>>,
     ) -> Result<PutOutcome, RpcError> {
-        self.map.check_level(from)?;
-        let known = self.map_for(std::slice::from_ref(&request)).await?;
-        let (row, scheme) = placement(&known, &request)?;
+        self.map.check_capacity_level(from)?;
+        let known = self.cluster_map_for(std::slice::from_ref(&request)).await?;
+        let (row, scheme) = replica_set_and_scheme(&known, &request)?;
         if scheme.is_striped() != request.shard.is_some() {
             let reason = "a claim must name a shard in an erasure-coded pool, and only there";
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
 
-        let disk = self.admit(row, &request)?;
+        let disk = self.writable_disk_for(row, &request)?;
         let header = header_of(&request, request.shard);
         let missing = || {
             RpcError::not_found(format!(
@@ -159,7 +161,7 @@ impl PutHandler {
         disk.locate(&header.key())?.ok_or_else(missing)?;
 
         let _permit = permit.await?;
-        let receipt = disk.stamp(header).await?.ok_or_else(missing)?;
+        let receipt = disk.retain_for_upload(header).await?.ok_or_else(missing)?;
         Ok(PutOutcome {
             receipts: vec![receipt],
             failures: Vec::new(),
@@ -167,9 +169,13 @@ impl PutHandler {
     }
 
     /// Returns the local disk for the request's slot, if it can accept the upload.
-    fn admit(&self, row: &PgRow, request: &PutRequest) -> Result<Arc<DiskStore>, RpcError> {
+    fn writable_disk_for(
+        &self,
+        row: &PgRow,
+        request: &PutRequest,
+    ) -> Result<Arc<DiskStore>, RpcError> {
         let disk = self.disk_of(row, request.slot)?;
-        check_upload(&disk, request, self.map.now_ms())?;
+        check_upload_start_time(&disk, request, self.map.now_ms())?;
         disk.check_writable()?;
         Ok(disk)
     }
@@ -186,7 +192,7 @@ impl PutHandler {
 
     /// Returns the cluster map to check `requests` against. If the caller used a newer replica set version
     /// than this node knows, fetches the map instead of waiting for the next heartbeat.
-    async fn map_for(&self, requests: &[PutRequest]) -> Result<TopologyView, RpcError> {
+    async fn cluster_map_for(&self, requests: &[PutRequest]) -> Result<TopologyView, RpcError> {
         let known = self.map.get();
         let is_known = |request: &PutRequest| {
             let row = known.topology.row_of(request.pool, &request.chunk);
@@ -229,7 +235,7 @@ impl PutHandler {
 }
 
 /// Rejects a put with an invalid length, and a relayed put that asks for further relays.
-fn check_sender(from: Role, request: &PutRequest) -> Result<(), RpcError> {
+fn check_length_and_relays(from: Role, request: &PutRequest) -> Result<(), RpcError> {
     if request.length == 0 || request.length > MAX_CHUNK_SIZE {
         let reason = format!(
             "invalid chunk size of {} bytes; it must be between 1 and {MAX_CHUNK_SIZE}",
@@ -248,11 +254,11 @@ fn check_sender(from: Role, request: &PutRequest) -> Result<(), RpcError> {
 }
 
 /// Returns the replica set and the scheme of the request's chunk.
-fn placement<'a>(
+fn replica_set_and_scheme<'a>(
     known: &'a TopologyView,
     request: &PutRequest,
 ) -> Result<(&'a PgRow, Scheme), RpcError> {
-    let row = known.row(request.pool, &request.chunk, request.row_version)?;
+    let row = known.replica_set(request.pool, &request.chunk, request.row_version)?;
     let missing = || RpcError::internal("the replica set's pool is missing from the cluster map");
     Ok((
         row,
@@ -297,7 +303,7 @@ fn receipts_wanted(request: &PutRequest, scheme: Scheme) -> usize {
 
 /// Decides the result of a put to the local slot `own`. An error from the local disk fails the whole put. A
 /// local timeout counts as just one failed slot, provided that another slot returned a receipt.
-fn conclude(own: u8, outcome: PutOutcome) -> Result<PutOutcome, RpcError> {
+fn fail_on_local_error(own: u8, outcome: PutOutcome) -> Result<PutOutcome, RpcError> {
     let own = outcome.failures.iter().find(|f| f.slot == own);
     match own.filter(|f| f.error.code != ErrorCode::Timeout || outcome.receipts.is_empty()) {
         Some(refused) => Err(refused.error.clone()),
@@ -320,7 +326,7 @@ struct ReceivedPiece {
 
 /// Receives exactly the announced number of bytes within the timeout, forwards each part to the relays, and
 /// verifies the hash.
-async fn receive(
+async fn receive_and_verify(
     request: &PutRequest,
     body: &mut Body,
     relays: &Relays,
@@ -339,7 +345,7 @@ async fn receive(
             crc = crc32c::crc32c_append(crc, part);
             // Hold back the last part until the hash is verified, so that no relay completes with bad data.
             if let Some(before) = held_back.replace(part.clone()) {
-                relays.feed_all(&before);
+                relays.send_part_to_all(&before);
             }
         },
     );
@@ -352,7 +358,9 @@ async fn receive(
     if hasher.finish() != expected_digest(request) {
         return Err(hash_mismatch());
     }
-    held_back.iter().for_each(|last| relays.feed_all(last));
+    held_back
+        .iter()
+        .for_each(|last| relays.send_part_to_all(last));
     Ok(ReceivedPiece { parts, crc })
 }
 
@@ -378,11 +386,11 @@ async fn read_body(
         let next = match tokio::time::timeout(POLL_INTERVAL, body.next_of(most)).await {
             Ok(next) => next?,
             Err(_) => {
-                reservation.check_pace(received as u64)?;
+                reservation.check_sender_rate(received as u64)?;
                 continue;
             }
         };
-        reservation.check_pace(received as u64)?;
+        reservation.check_sender_rate(received as u64)?;
         let Some(part) = next else { break };
 
         received += part.len();
@@ -437,7 +445,7 @@ fn expected_digest(request: &PutRequest) -> [u8; 32] {
 
 /// Checks that a put has the right form. Clients send whole chunks; data nodes send replicas or shards,
 /// according to the pool's scheme. A gateway may send either.
-fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), RpcError> {
+fn check_chunk_or_shard(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), RpcError> {
     let wrong = |reason: &str| Err(RpcError::new(ErrorCode::BadRequest, reason));
     match request.shard {
         Some(_) if !matches!(from, Role::Data | Role::Gateway) => Err(RpcError::new(
@@ -462,9 +470,13 @@ fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), Rp
 /// Rejects an upload that started before the upload fence, since it can no longer commit. Also
 /// rejects a start time too far in the future, which would keep uncommitted pieces on the disk for
 /// too long.
-fn check_upload(disk: &DiskStore, request: &PutRequest, now_ms: u64) -> Result<(), RpcError> {
+fn check_upload_start_time(
+    disk: &DiskStore,
+    request: &PutRequest,
+    now_ms: u64,
+) -> Result<(), RpcError> {
     let started = request.upload.started_ms();
-    if started < disk.fenced_before_ms() {
+    if started < disk.upload_fence_ms() {
         let reason = format!(
             "upload {} has expired: it started too long ago",
             request.upload
@@ -486,7 +498,7 @@ fn check_upload(disk: &DiskStore, request: &PutRequest, now_ms: u64) -> Result<(
 
 /// Writes the piece, or issues a new receipt if an intact one is already stored. `certain` means that this
 /// node encoded the shard itself from the verified chunk, so the shard is known to be correct.
-async fn write(
+async fn store_or_reuse_piece(
     disk: &Arc<DiskStore>,
     header: PieceHeader,
     (parts, crc): (Vec<Bytes>, u32),
@@ -497,7 +509,7 @@ async fn write(
     let Some(stored) = disk.locate(&header.key())? else {
         return disk.put(header, parts, crc, cold).await;
     };
-    if let Some(receipt) = disk.stamp(header).await? {
+    if let Some(receipt) = disk.retain_for_upload(header).await? {
         return Ok(receipt);
     }
 
@@ -560,7 +572,7 @@ mod tests {
         certain: bool,
     ) -> Result<[u8; 32], ErrorCode> {
         let parts = (vec![Bytes::from_static(content)], crc32c::crc32c(content));
-        let written = write(disk, shard(content), parts, false, certain).await;
+        let written = store_or_reuse_piece(disk, shard(content), parts, false, certain).await;
         written
             .map(|signed| signed.receipt.digest)
             .map_err(|e| e.code)
@@ -622,7 +634,7 @@ mod tests {
             assert!(Instant::now() < deadline, "the commit is not noticed");
             tokio::task::yield_now().await;
         }
-        let doubted = disk.take_doubted(9);
+        let doubted = disk.take_pending_digest_checks(9);
         assert_eq!(
             doubted
                 .iter()

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 /// Bytes per read from the page cache. Copying this much takes about as long as waking a thread.
-pub(crate) const CACHED_PART: usize = 256 << 10;
+pub(crate) const CACHED_READ_BYTES: usize = 256 << 10;
 /// Maximum number of idle buffers in the pool.
 const MAX_IDLE_BUFFERS: usize = 48;
 
-/// Pool of idle buffers, each of [`CACHED_PART`] bytes.
+/// Pool of idle buffers, each of [`CACHED_READ_BYTES`] bytes.
 #[derive(Clone, Default)]
 pub(crate) struct ReadBuffers(Arc<Mutex<Vec<Vec<u8>>>>);
 
@@ -21,7 +21,7 @@ struct PooledBuffer {
 }
 
 impl ReadBuffers {
-    fn free(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
+    fn idle_buffers(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -33,12 +33,12 @@ impl ReadBuffers {
         read: impl FnOnce(&mut [u8]) -> bool,
     ) -> Option<Bytes> {
         // Allocate short reads exactly: a pooled buffer would exceed the response's memory reservation.
-        if length != CACHED_PART {
+        if length != CACHED_READ_BYTES {
             let mut bytes = vec![0; length];
             return read(&mut bytes).then(|| bytes.into());
         }
 
-        let idle = self.free().pop();
+        let idle = self.idle_buffers().pop();
         let mut buffer = PooledBuffer {
             bytes: idle.unwrap_or_else(|| vec![0; length]),
             pool: self.clone(),
@@ -55,7 +55,7 @@ impl AsRef<[u8]> for PooledBuffer {
 
 impl Drop for PooledBuffer {
     fn drop(&mut self) {
-        let mut free = self.pool.free();
+        let mut free = self.pool.idle_buffers();
         if free.len() < MAX_IDLE_BUFFERS {
             free.push(std::mem::take(&mut self.bytes));
         }
@@ -70,7 +70,7 @@ mod tests {
     fn released_buffers_are_reused_and_pool_is_bounded() {
         let buffers = ReadBuffers::default();
         let filled = |byte| {
-            buffers.fill(CACHED_PART, |buffer| {
+            buffers.fill(CACHED_READ_BYTES, |buffer| {
                 buffer.fill(byte);
                 true
             })
@@ -80,12 +80,12 @@ mod tests {
         drop(filled(2));
         assert_eq!(unacknowledged, [1, 1][..]);
         assert_eq!(
-            buffers.fill(CACHED_PART, |buffer| buffer[0] != 2),
+            buffers.fill(CACHED_READ_BYTES, |buffer| buffer[0] != 2),
             None,
             "it is the second one again"
         );
 
         drop((0..100).map(filled).collect::<Vec<_>>());
-        assert_eq!(buffers.free().len(), MAX_IDLE_BUFFERS);
+        assert_eq!(buffers.idle_buffers().len(), MAX_IDLE_BUFFERS);
     }
 }

@@ -27,7 +27,7 @@ use crate::topology_cache::TopologyView;
 /// How long a relay may make no progress. Shorter than the client's timeout.
 pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) fn local_timeout() -> RpcError {
+pub(crate) fn local_write_timeout_error() -> RpcError {
     RpcError::new(
         ErrorCode::Timeout,
         "timed out writing to the primary's local disk",
@@ -113,7 +113,7 @@ impl Relays {
             (
                 slot,
                 reservation
-                    .track(relay(&endpoint, &target, relayed, queue))
+                    .track_relay(relay(&endpoint, &target, relayed, queue))
                     .await,
             )
         };
@@ -123,7 +123,7 @@ impl Relays {
     }
 
     /// Writes the primary's own piece concurrently with the relays. A slow write continues in the background.
-    pub(crate) fn write_own(
+    pub(crate) fn spawn_local_write(
         &mut self,
         slot: u8,
         writing: impl Future<Output = Result<SignedReceipt, RpcError>> + Send + 'static,
@@ -135,7 +135,7 @@ impl Relays {
                 slot,
                 tokio::time::timeout(RELAY_TIMEOUT, writing)
                     .await
-                    .unwrap_or_else(|_| Err(local_timeout())),
+                    .unwrap_or_else(|_| Err(local_write_timeout_error())),
             )
         };
         self.running.spawn_boxed(
@@ -146,14 +146,14 @@ impl Relays {
     }
 
     /// Sends a part of the chunk to all relays.
-    pub(crate) fn feed_all(&self, part: &Bytes) {
+    pub(crate) fn send_part_to_all(&self, part: &Bytes) {
         for feed in &self.feeds {
             let _ = feed.parts.send(part.clone());
         }
     }
 
     /// Sends each relay the shard for its slot.
-    pub(crate) fn feed_each(&self, pieces: &[Bytes]) {
+    pub(crate) fn send_shards(&self, pieces: &[Bytes]) {
         for feed in &self.feeds {
             let _ = pieces
                 .get(usize::from(feed.slot))
@@ -168,7 +168,7 @@ impl Relays {
 
     /// Collects receipts and failures until all slots have finished, or until `wanted` receipts have arrived
     /// and the grace period for the rest has expired.
-    pub(crate) async fn receipts(
+    pub(crate) async fn collect_receipts(
         mut self,
         wanted: usize,
     ) -> (Vec<SignedReceipt>, Vec<SlotFailure>) {

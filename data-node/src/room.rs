@@ -50,7 +50,7 @@ pub(crate) const RESERVATION_STEP: usize = 256 << 10;
 /// does not time out while relays make progress, since they will free memory.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit on the total wait for announced bytes, even while relays make progress.
-const LONGEST_WAIT: Duration = Duration::from_secs(600);
+const MAX_ADMISSION_WAIT: Duration = Duration::from_secs(600);
 /// Minimum rate, in bytes per second, that a sender must sustain while other principals wait.
 const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
 /// Grace period at the start of a put, during which its rate is not checked.
@@ -135,7 +135,7 @@ impl PutBudget {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn others_wait(&self, holder: &Holder) -> bool {
+    fn are_other_puts_waiting(&self, holder: &Holder) -> bool {
         self.queue()
             .waiting
             .keys()
@@ -143,18 +143,19 @@ impl PutBudget {
     }
 
     /// Admits a put that announces `bytes`, waiting until that fits within its principal's limit.
-    pub(crate) async fn begin(
+    pub(crate) async fn admit_put(
         self: &Arc<Self>,
         holder: &Holder,
         bytes: u64,
     ) -> Result<Arc<PutReservation>, RpcError> {
         // A put that exceeds the limit by itself takes the principal's whole allowance.
         let bytes = bytes.min(self.most_announced);
-        let taking =
-            self.relays.share(
-                self.announced
-                    .take(holder.clone(), false, bytes, LONGEST_WAIT),
-            );
+        let taking = self.relays.share(self.announced.take(
+            holder.clone(),
+            false,
+            bytes,
+            MAX_ADMISSION_WAIT,
+        ));
         let announced = self
             .relays
             .timeout(ADMISSION_TIMEOUT, taking)
@@ -193,7 +194,10 @@ impl PutBudget {
 
 impl PutReservation {
     /// Runs a relay of this put. Puts that wait for memory do not time out while it makes progress.
-    pub(crate) fn track<F: Future>(&self, relay: F) -> impl Future<Output = F::Output> + use<F> {
+    pub(crate) fn track_relay<F: Future>(
+        &self,
+        relay: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
         self.budget.relays.track(relay)
     }
 
@@ -205,21 +209,21 @@ impl PutReservation {
             return;
         }
 
-        let _waiting = Waiting::new(self);
+        let _waiting = MemoryWaitGuard::new(self);
         let since = Instant::now();
-        self.budget.relays.share(self.wait_for(more)).await;
+        self.budget.relays.share(self.wait_for_memory(more)).await;
         self.waited_ms
             .fetch_add(since.elapsed().as_millis() as u64, Ordering::Relaxed);
     }
 
-    async fn wait_for(&self, more: u64) {
+    async fn wait_for_memory(&self, more: u64) {
         let _frame = Frame::enter("waiting for room");
         loop {
             let released = self.budget.arrived.given();
             if self.arrived.grow(more).is_ok() {
                 return;
             }
-            if self.may_force() {
+            if self.claim_right_to_exceed_budget() {
                 return self.arrived.force(more);
             }
 
@@ -230,8 +234,8 @@ impl PutReservation {
     }
 
     /// Fails if the sender is too slow while other puts wait for memory.
-    pub(crate) fn check_pace(&self, received: u64) -> Result<(), RpcError> {
-        let others_wait = self.budget.others_wait(&self.holder);
+    pub(crate) fn check_sender_rate(&self, received: u64) -> Result<(), RpcError> {
+        let others_wait = self.budget.are_other_puts_waiting(&self.holder);
         let waited = Duration::from_millis(self.waited_ms.load(Ordering::Relaxed));
         if !is_too_slow(
             received,
@@ -256,7 +260,7 @@ impl PutReservation {
 
     /// Claims the right to exceed the budget. Succeeds only if this is the oldest put that needs memory and
     /// no other put holds that right.
-    fn may_force(&self) -> bool {
+    fn claim_right_to_exceed_budget(&self) -> bool {
         let mut queue = self.budget.queue();
         let oldest = queue.growing.keys().next() == Some(&self.number);
         let may = oldest && queue.forced.is_none_or(|forced| forced == self.number);
@@ -276,9 +280,9 @@ impl Drop for PutReservation {
 }
 
 /// Guard that counts a put as waiting for memory until it is dropped.
-struct Waiting<'a>(&'a PutReservation);
+struct MemoryWaitGuard<'a>(&'a PutReservation);
 
-impl<'a> Waiting<'a> {
+impl<'a> MemoryWaitGuard<'a> {
     fn new(reservation: &'a PutReservation) -> Self {
         *reservation
             .budget
@@ -290,7 +294,7 @@ impl<'a> Waiting<'a> {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for MemoryWaitGuard<'_> {
     fn drop(&mut self) {
         let mut queue = self.0.budget.queue();
         if let Some(waiting) = queue.waiting.get_mut(&self.0.holder) {
@@ -332,17 +336,20 @@ mod tests {
 
         let mut reservations = Vec::new();
         for _ in 0..2 {
-            reservations.push(room.begin(&byzantine, 16 * MIB).await.unwrap());
+            reservations.push(room.admit_put(&byzantine, 16 * MIB).await.unwrap());
         }
-        let third =
-            tokio::time::timeout(Duration::from_millis(50), room.begin(&byzantine, 16 * MIB)).await;
+        let third = tokio::time::timeout(
+            Duration::from_millis(50),
+            room.admit_put(&byzantine, 16 * MIB),
+        )
+        .await;
         assert!(third.is_err(), "it waits for its own");
 
         for reservation in &reservations {
             reservation.grow_to(RESERVATION_STEP as u64).await;
         }
 
-        let put = room.begin(&other, 39 * MIB).await.unwrap();
+        let put = room.admit_put(&other, 39 * MIB).await.unwrap();
         put.grow_to(39 * MIB).await;
         assert_eq!(
             room.arrived.standing(&byzantine).room,
@@ -362,7 +369,7 @@ mod tests {
             let barrier = barrier.clone();
             running.spawn(async move {
                 let reservation = room
-                    .begin(&holder(&format!("user-{n}")), 16 * MIB)
+                    .admit_put(&holder(&format!("user-{n}")), 16 * MIB)
                     .await
                     .unwrap();
                 reservation.grow_to(5 * MIB).await;
@@ -384,21 +391,21 @@ mod tests {
     #[tokio::test]
     async fn slow_sender_is_rejected_when_another_waits() {
         let room = PutBudget::for_clients();
-        let mut slow = room.begin(&holder("slow"), 40 * MIB).await.unwrap();
+        let mut slow = room.admit_put(&holder("slow"), 40 * MIB).await.unwrap();
         slow.grow_to(40 * MIB).await;
-        let more = room.begin(&holder("more"), 16 * MIB).await.unwrap();
+        let more = room.admit_put(&holder("more"), 16 * MIB).await.unwrap();
         more.grow_to(8 * MIB).await;
-        let late = room.begin(&holder("late"), 4 * MIB).await.unwrap();
+        let late = room.admit_put(&holder("late"), 4 * MIB).await.unwrap();
         Arc::get_mut(&mut slow).unwrap().begun =
             Instant::now().checked_sub(Duration::from_secs(9)).unwrap();
-        assert!(slow.check_pace(0).is_ok(), "nobody waits");
+        assert!(slow.check_sender_rate(0).is_ok(), "nobody waits");
 
         let waiting = tokio::spawn(async move { late.grow_to(4 * MIB).await });
         while room.queue().waiting.is_empty() {
             tokio::task::yield_now().await;
         }
-        assert_eq!(slow.check_pace(1).unwrap_err().code, ErrorCode::Busy);
-        assert!(slow.check_pace(1 << 30).is_ok(), "a fast one stays");
+        assert_eq!(slow.check_sender_rate(1).unwrap_err().code, ErrorCode::Busy);
+        assert!(slow.check_sender_rate(1 << 30).is_ok(), "a fast one stays");
 
         drop(slow);
         waiting.await.unwrap();
@@ -412,8 +419,8 @@ mod tests {
             (PutBudget::for_relays(), true),
         ] {
             *room.queue().waiting.entry(primary.clone()).or_insert(0) += 1;
-            assert_eq!(room.others_wait(&primary), slow_for_its_own);
-            assert!(room.others_wait(&holder("data-2")));
+            assert_eq!(room.are_other_puts_waiting(&primary), slow_for_its_own);
+            assert!(room.are_other_puts_waiting(&holder("data-2")));
         }
     }
 }

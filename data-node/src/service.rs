@@ -46,7 +46,7 @@ const READ_LIMITS: Bounds = Bounds {
     reserve: 16,
 };
 /// Concurrency limits for `CheckPiece` and `ClaimPiece` requests, each of which reads and hashes a whole piece.
-const CHECK_LIMITS: Bounds = Bounds {
+const PIECE_CHECK_LIMITS: Bounds = Bounds {
     room: 16,
     most: 4,
     kept: 8,
@@ -56,7 +56,7 @@ const CHECK_LIMITS: Bounds = Bounds {
 /// How long a read or check waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Rate limit for reporting to the metadata nodes the intact shards whose digest a caller disputes.
-const DISPUTE_RATE: Rate = Rate {
+const DISPUTED_SHARD_REPORT_RATE: Rate = Rate {
     a_second: 5,
     burst: 100,
 };
@@ -74,7 +74,7 @@ impl ReadLimits {
         let (doubts, buffers) = Default::default();
         Self {
             reads: Room::new(READ_LIMITS),
-            checks: Room::new(CHECK_LIMITS),
+            checks: Room::new(PIECE_CHECK_LIMITS),
             doubts,
             buffers,
         }
@@ -143,7 +143,7 @@ impl Service {
         mut replier: Replier,
     ) -> bool {
         let holder = Arc::new(peer.actor());
-        if let Err(denied) = self.admit(&holder, &request, &proofs).await {
+        if let Err(denied) = self.check_read_grants(&holder, &request, &proofs).await {
             replier.send(Err(denied)).await;
             return false;
         }
@@ -169,7 +169,7 @@ impl Service {
                 .map(Response::PutBatch),
             DataRequest::ClaimPiece(put) => self
                 .puts
-                .claim(
+                .claim_stored_piece(
                     holder.role,
                     put,
                     acquire_permit(&self.limits.checks, &holder),
@@ -190,7 +190,7 @@ impl Service {
             DataRequest::Challenge(challenge) => self.challenge(&holder, challenge).await,
             DataRequest::ListPieces(ListRequest { disk, after }) => {
                 let disks = self.disks.clone();
-                let listing = move || inventory::page(&disks, disk, after.as_ref());
+                let listing = move || inventory::list_pieces(&disks, disk, after.as_ref());
                 let listed = wmall_tasks::blocking(listing)
                     .await
                     .map_err(RpcError::internal);
@@ -203,7 +203,7 @@ impl Service {
                 slot,
                 digest,
             }) => {
-                self.check(&holder, PoolChunk { pool, chunk }, disk, slot, digest)
+                self.check_piece(&holder, PoolChunk { pool, chunk }, disk, slot, digest)
                     .await
             }
         };
@@ -218,7 +218,7 @@ impl Service {
 
     /// Finds a piece of a chunk, optionally restricted to one disk and one slot. A replica matches any slot.
     /// Disks that have no id yet are always searched, since one of them may be the requested disk.
-    fn find(
+    fn find_piece(
         &self,
         key: &PoolChunk,
         disk: Option<DiskId>,
@@ -228,7 +228,7 @@ impl Service {
             disk.is_none() || store.id().is_none_or(|id| Some(id) == disk)
         };
         for disk in self.disks.iter().filter(asked) {
-            let fits = |l: &PieceLocation| slot.is_none_or(|slot| l.fits(slot));
+            let fits = |l: &PieceLocation| slot.is_none_or(|slot| l.can_serve_slot(slot));
             if let Some(located) = disk.locate(key)?.filter(fits) {
                 return Ok(Some((disk.clone(), located)));
             }
@@ -269,7 +269,7 @@ impl Service {
             .map_err(RpcError::internal)?;
 
         if answer.as_ref().is_err_and(|e| e.code == ErrorCode::Corrupt) {
-            self.report(disk, key, None);
+            self.report_bad_piece(disk, key, None);
         }
 
         #[cfg(feature = "testing")]
@@ -302,7 +302,7 @@ impl Service {
     ) -> Result<Response, RpcError> {
         let signed = self.disk(disk)?.attest(&key, slot, nonce)?;
         let missing = || {
-            self.report_if_ours(by, key, Some(disk), Some(slot));
+            self.report_missing_if_assigned_here(by, key, Some(disk), Some(slot));
             RpcError::not_found(format!("piece of chunk {} on {disk}", key.chunk))
         };
         signed.map(Response::Attested).ok_or_else(missing)
@@ -310,7 +310,7 @@ impl Service {
 
     /// Verifies a piece at a caller's request, and reports the piece if it is missing, corrupt or
     /// disputed.
-    async fn check(
+    async fn check_piece(
         &self,
         holder: &Holder,
         key: PoolChunk,
@@ -318,8 +318,8 @@ impl Service {
         slot: Option<u8>,
         digest: Option<PieceDigest>,
     ) -> Result<Response, RpcError> {
-        let Some((disk, located)) = self.find(&key, disk, slot)? else {
-            self.report_if_ours(&holder.name, key, disk, slot);
+        let Some((disk, located)) = self.find_piece(&key, disk, slot)? else {
+            self.report_missing_if_assigned_here(&holder.name, key, disk, slot);
             return Ok(Response::Checked(PieceCheck::Absent));
         };
 
@@ -339,12 +339,12 @@ impl Service {
                 disk = %disk.name, chunk = %key.chunk,
                 "a requested check found a corrupt piece"
             );
-            self.report(disk, key, None);
+            self.report_bad_piece(disk, key, None);
         } else if located.shard.is_some() && digest.is_some_and(|d| d != located.digest(&key)) {
             // The shard matches its own header but not the caller's digest, so it may not be the committed
             // one. Tell the caller that it is bad, and let the metadata nodes compare it with the committed
             // digest.
-            self.report_doubted(disk, key, &located);
+            self.report_disputed_shard(disk, key, &located);
             return Ok(Response::Checked(PieceCheck::Bad));
         }
         Ok(Response::Checked(found))
@@ -352,31 +352,36 @@ impl Service {
 
     /// Asks the metadata nodes to compare a shard with the committed digest. Reports beyond the rate limit
     /// are dropped.
-    fn report_doubted(&self, disk: Arc<DiskStore>, key: PoolChunk, located: &PieceLocation) {
+    fn report_disputed_shard(&self, disk: Arc<DiskStore>, key: PoolChunk, located: &PieceLocation) {
         let mut doubts = self
             .limits
             .doubts
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if doubts.take(&(), DISPUTE_RATE) {
+        if doubts.take(&(), DISPUTED_SHARD_REPORT_RATE) {
             let doubted = DoubtedPiece {
                 key,
                 slot: located.slot,
                 digest: located.digest(&key),
             };
-            self.report(disk, key, Some(doubted));
+            self.report_bad_piece(disk, key, Some(doubted));
         }
     }
 
     /// Queues a bad piece for reporting. If the queue is full, drops the report; the next read repeats it.
-    fn report(&self, disk: Arc<DiskStore>, key: PoolChunk, doubted: Option<DoubtedPiece>) {
+    fn report_bad_piece(
+        &self,
+        disk: Arc<DiskStore>,
+        key: PoolChunk,
+        doubted: Option<DoubtedPiece>,
+    ) {
         let _ = self.bad.try_send(BadPiece { disk, key, doubted });
     }
 
     /// Queues a report of a missing piece, if the replica set assigns it to a clean slot on this node. The
     /// metadata nodes create a repair ticket only if the chunk is committed. Dirty slots are skipped, since
     /// backfill checks them anyway.
-    fn report_if_ours(
+    fn report_missing_if_assigned_here(
         &self,
         by: &NodeName,
         key: PoolChunk,
@@ -421,7 +426,7 @@ impl Handler for Service {
         if !matches!(peer.role, Role::Data | Role::Metadata)
             || matches!(kind, CallKind::Put | CallKind::PutBatch)
         {
-            self.load.record(started);
+            self.load.record_client_request(started);
         }
 
         let ok = match UnwrappedRequest::of(request) {

@@ -76,13 +76,13 @@ impl TopologyCache {
         *self.time.lock().unwrap_or_else(PoisonError::into_inner) = received;
     }
 
-    pub(crate) fn set_level(&self, level: CapacityLevel) {
+    pub(crate) fn set_capacity_level(&self, level: CapacityLevel) {
         *self.level.lock().unwrap_or_else(PoisonError::into_inner) = level;
     }
 
     /// Rejects a write if the cluster is too full for the sender's role. Writes from data nodes always pass,
     /// since they belong to an accepted put or a repair.
-    pub(crate) fn check_level(&self, from: Role) -> Result<(), RpcError> {
+    pub(crate) fn check_capacity_level(&self, from: Role) -> Result<(), RpcError> {
         let level = *self.level.lock().unwrap_or_else(PoisonError::into_inner);
         let stop = match from {
             Role::Data => return Ok(()),
@@ -177,7 +177,7 @@ impl TopologyView {
     }
 
     /// Returns a chunk's replica set. Fails with `StaleRow` if its version is not `version`.
-    pub(crate) fn row(
+    pub(crate) fn replica_set(
         &self,
         pool: PoolId,
         chunk: &wmall_proto::ChunkId,

@@ -41,7 +41,7 @@ pub(crate) fn save(directory: &Path, cluster: ClusterId, map: &Topology) -> std:
 }
 
 /// Returns the newest valid map in these directories, if there is one.
-pub(crate) fn newest<'a>(
+pub(crate) fn load_newest<'a>(
     directories: impl Iterator<Item = &'a Path>,
     cluster: ClusterId,
 ) -> Option<Topology> {
@@ -80,13 +80,13 @@ mod tests {
             version,
             ..Topology::empty()
         };
-        assert_eq!(newest(directories(), cluster), None);
+        assert_eq!(load_newest(directories(), cluster), None);
 
         save(a.path(), cluster, &map(5)).unwrap();
         save(b.path(), cluster, &map(6)).unwrap();
-        assert_eq!(newest(directories(), cluster), Some(map(6)));
+        assert_eq!(load_newest(directories(), cluster), Some(map(6)));
         assert_eq!(
-            newest(directories(), ClusterId([8; 16])),
+            load_newest(directories(), ClusterId([8; 16])),
             None,
             "another cluster's"
         );
@@ -97,7 +97,11 @@ mod tests {
             let mut bad = good.clone();
             bad[at] ^= 1;
             fs::write(&path, bad).unwrap();
-            assert_eq!(newest(directories(), cluster), Some(map(5)), "byte {at}");
+            assert_eq!(
+                load_newest(directories(), cluster),
+                Some(map(5)),
+                "byte {at}"
+            );
         }
     }
 }

@@ -79,7 +79,7 @@ impl Backups {
         let _frame = Frame::enter("writing a snapshot");
         let snapshots = self.snapshots.clone();
         let exported = wmall_tasks::blocking(move || {
-            let path = snapshots.exporting(wmall_runtime::random::bytes());
+            let path = snapshots.temporary_export_path(wmall_runtime::random::bytes());
             let exported = TempSnapshot(path);
             snapshots.write(&state, &exported.0).map(|_| exported)
         });
@@ -151,7 +151,7 @@ const VERIFY_PAUSE_FACTOR: u32 = 20;
 
 /// Writes backups on schedule until aborted. In between, scans the backup directory and verifies existing
 /// backups. A failure is logged and recorded in `watch`, and a later round retries.
-pub(crate) async fn run(
+pub(crate) async fn run_backup_schedule(
     config: BackupConfig,
     member: String,
     (state, snapshots): (Arc<State>, Arc<SnapshotFolder>),
@@ -161,7 +161,7 @@ pub(crate) async fn run(
     let _frame = Frame::enter("backups");
     let every = Duration::from_millis(config.every_ms.max(1000));
     let every_ms = every.as_millis() as u64;
-    watch.begin(every_ms);
+    watch.record_task_start(every_ms);
 
     let mut last_attempt = Instant::now();
     let mut failed = false;
@@ -196,7 +196,7 @@ pub(crate) async fn run(
             newest.unwrap_or_default(),
             since_try,
         );
-        if !is_due || clock.is_pending() {
+        if !is_due || clock.awaits_first_reading() {
             continue;
         }
 
@@ -253,7 +253,7 @@ async fn verify_next_backup(
         let checked = next.map(|file| {
             (
                 snapshots
-                    .check(&file)
+                    .verify_snapshot_file(&file)
                     .map(drop)
                     .map_err(|e| format_error_chain(&e)),
                 file,
@@ -269,7 +269,7 @@ async fn verify_next_backup(
             .to_string_lossy()
             .into_owned()
     };
-    watch.forget_deleted_damage(|damaged| files.iter().any(|file| name(file) == damaged));
+    watch.clear_damage_if_file_deleted(|damaged| files.iter().any(|file| name(file) == damaged));
 
     let (outcome, file) = checked?;
     // A file that has disappeared in the meantime was pruned, not damaged.
@@ -340,14 +340,14 @@ fn backup_once(
     snapshots: &SnapshotFolder,
     now_ms: u64,
 ) -> Result<PathBuf, SnapshotError> {
-    let local = TempSnapshot(snapshots.exporting(wmall_runtime::random::bytes()));
+    let local = TempSnapshot(snapshots.temporary_export_path(wmall_runtime::random::bytes()));
     snapshots.write(state, &local.0)?;
 
     fs::create_dir_all(&config.dir)?;
     let temporary = config.dir.join(format!("{member}.new"));
     let written = copy_and_sync(&local.0, &temporary)
         .map_err(Into::into)
-        .and_then(|()| snapshots.check(&temporary));
+        .and_then(|()| snapshots.verify_snapshot_file(&temporary));
     // On a full volume, a partial file would take up space that the next attempt needs.
     let meta = written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
 
@@ -439,7 +439,7 @@ mod tests {
         let files = |dir: &Path| fs::read_dir(dir).unwrap().count();
 
         let path = backup_once(&config("backups"), "metadata-1", &state, &snapshots, 7).unwrap();
-        assert!(snapshots.check(&path).is_ok());
+        assert!(snapshots.verify_snapshot_file(&path).is_ok());
         assert_eq!(
             (
                 files(&folder.path().join("backups")),

@@ -83,7 +83,7 @@ pub(crate) async fn ensure_cluster(
         let answers = hello_all(endpoint, born, &others, ROUND_TIMEOUT).await;
         match next_step(born, &names, answers)? {
             BootstrapStep::Begin(incarnations) => {
-                initialize(config, born, &incarnations, raft).await;
+                initialize_raft(config, born, &incarnations, raft).await;
                 return Ok(());
             }
             BootstrapStep::Follow => {}
@@ -104,7 +104,7 @@ pub(crate) async fn ensure_cluster(
     Ok(())
 }
 
-async fn initialize(
+async fn initialize_raft(
     config: &Config,
     born: MemberIdentity,
     incarnations: &BTreeMap<NodeName, Incarnation>,

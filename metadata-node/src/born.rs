@@ -12,7 +12,7 @@ use wmall_proto::{Incarnation, Role};
 use wmall_runtime::folder::write_durably;
 
 /// Name of the identity record's file in the data directory.
-const FILE: &str = "born.json";
+const IDENTITY_RECORD_FILE: &str = "born.json";
 const VERSION: u32 = 2;
 
 /// Identifies the member that a data directory belongs to.
@@ -27,7 +27,7 @@ pub(crate) struct MemberIdentity {
 /// The contents of `born.json`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Record {
+struct IdentityRecord {
     version: u32,
     role: Role,
     id: u64,
@@ -36,7 +36,7 @@ struct Record {
 
 /// Whether the first release created this data directory.
 pub fn is_format_1(data_dir: &Path) -> bool {
-    let record = fs::read(data_dir.join(FILE))
+    let record = fs::read(data_dir.join(IDENTITY_RECORD_FILE))
         .ok()
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
     record.is_some_and(|record: serde_json::Value| {
@@ -57,7 +57,7 @@ impl MemberIdentity {
     ///
     /// Every member must know the others' incarnations before any of them runs. Each incarnation is therefore
     /// derived from the member's id and from `life`, the cluster incarnation that the first member generated.
-    pub(crate) fn restored(id: u64, life: Incarnation) -> Self {
+    pub(crate) fn for_restored_cluster(id: u64, life: Incarnation) -> Self {
         let mut hasher = blake3::Hasher::new_derive_key("wmall.member.restored.v1");
         hasher.update(&life.0);
         hasher.update(&id.to_le_bytes());
@@ -72,15 +72,15 @@ impl MemberIdentity {
 
     /// Loads the identity record of a data directory. Returns `None` if the directory has none.
     pub(crate) fn load(data_dir: &Path) -> io::Result<Option<Self>> {
-        let bytes = match fs::read(data_dir.join(FILE)) {
+        let bytes = match fs::read(data_dir.join(IDENTITY_RECORD_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read?,
         };
 
-        let record: Record = serde_json::from_slice(&bytes)?;
+        let record: IdentityRecord = serde_json::from_slice(&bytes)?;
         if record.version != VERSION || record.role != Role::Metadata {
             let found = format!(
-                "{FILE} has unsupported version {} or role {}",
+                "{IDENTITY_RECORD_FILE} has unsupported version {} or role {}",
                 record.version, record.role
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, found));
@@ -95,7 +95,7 @@ impl MemberIdentity {
     /// Writes the record durably.
     pub(crate) fn save(&self, data_dir: &Path) -> io::Result<()> {
         let Self { id, incarnation } = *self;
-        let record = Record {
+        let record = IdentityRecord {
             version: VERSION,
             role: Role::Metadata,
             id,
@@ -103,7 +103,7 @@ impl MemberIdentity {
         };
         let mut text = serde_json::to_vec(&record)?;
         text.push(b'\n');
-        write_durably(data_dir, FILE, &text, 0o644)
+        write_durably(data_dir, IDENTITY_RECORD_FILE, &text, 0o644)
     }
 }
 
@@ -120,14 +120,16 @@ mod tests {
         born.save(folder.path()).unwrap();
         assert_eq!(MemberIdentity::load(folder.path()).unwrap(), Some(born));
 
-        let path = folder.path().join(FILE);
+        let path = folder.path().join(IDENTITY_RECORD_FILE);
         let text = fs::read_to_string(&path)
             .unwrap()
             .replace("\"version\":2", "\"version\":1");
         fs::write(&path, text).unwrap();
         assert!(MemberIdentity::load(folder.path()).is_err());
 
-        let of = |id, life: u8| MemberIdentity::restored(id, Incarnation([life; 16])).incarnation;
+        let of = |id, life: u8| {
+            MemberIdentity::for_restored_cluster(id, Incarnation([life; 16])).incarnation
+        };
         assert_eq!(of(1, 7), of(1, 7));
         assert!(of(1, 7) != of(2, 7) && of(1, 7) != of(1, 8));
     }

@@ -40,7 +40,7 @@ pub(crate) async fn fetch_snapshot(
         let fetched = fetch_once(&members, snapshots).await;
         if fetched.is_ok()
             && snapshots
-                .published()
+                .watch_published_index()
                 .borrow()
                 .is_some_and(|reached| reached >= purged)
         {
@@ -77,7 +77,7 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
         ));
     };
 
-    let path = snapshots.receiving();
+    let path = snapshots.incoming_snapshot_path();
     let options = File::options()
         .read(true)
         .write(true)
@@ -108,6 +108,8 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
         let reason = format!("the snapshot download ended after {received} of {length} bytes");
         return Err(RpcError::new(ErrorCode::Unreachable, reason));
     }
-    snapshots.accept(&mut file).map_err(RpcError::internal)?;
+    snapshots
+        .publish_received_snapshot(&mut file)
+        .map_err(RpcError::internal)?;
     Ok(())
 }

@@ -14,7 +14,7 @@ use wmall_runtime::ops::OpsConfig;
 use crate::dashboard::DashboardConfig;
 
 /// Minimum certificate validity period, in milliseconds. A shorter one would leave no time for renewal.
-const MIN_VALIDITY_MS: u64 = 3_000;
+const MIN_CERTIFICATE_VALIDITY_MS: u64 = 3_000;
 
 /// The contents of `metadata-node.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -356,8 +356,8 @@ impl RawConfig {
             ("node_certificate_life", self.node_certificate_ms),
             ("user_certificate_life", self.user_certificate_ms),
         ] {
-            if !(MIN_VALIDITY_MS..=LONGEST_LIFE_MS).contains(&ms) {
-                let least = show_ms(MIN_VALIDITY_MS);
+            if !(MIN_CERTIFICATE_VALIDITY_MS..=LONGEST_LIFE_MS).contains(&ms) {
+                let least = show_ms(MIN_CERTIFICATE_VALIDITY_MS);
                 let most = show_ms(LONGEST_LIFE_MS);
                 return Err(format!("`{what}` must be between {least} and {most}"));
             }

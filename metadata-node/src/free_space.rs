@@ -30,7 +30,7 @@ pub(crate) fn ballast(data_dir: &Path, config: &VolumeConfig) -> Ballast {
 }
 
 /// Measures free space on the data volume periodically, until aborted.
-pub(crate) async fn watch_data(
+pub(crate) async fn monitor_data_volume(
     folder: PathBuf,
     config: VolumeConfig,
     ballast: Ballast,

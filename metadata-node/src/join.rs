@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use wmall_proto::identity::{Revocation, TokenId, TokenRecord};
 use wmall_proto::join::{IssuedCertificate, JoinReply, JoinRequest};
-use wmall_proto::release::FORWARDED_JOINS;
+use wmall_proto::release::FORWARDED_JOINS_LEVEL;
 use wmall_proto::rpc::{MetadataRequest, RaftRequest, Response};
 use wmall_proto::{ChunkId, ErrorCode, NodeName, Role, RpcError};
 use wmall_state::State;
@@ -19,19 +19,19 @@ use wmall_transport::{Endpoint, Issuer, JoinHandler, Peer, Subject};
 
 use crate::leader::{ClusterClock, Proposer, ReadIndex};
 use crate::raft::{Peers, leader};
-use crate::types::{Raft, target};
+use crate::types::{Raft, rpc_target};
 
 /// Timeout for a forwarded join request. Repeating a request is safe.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Validity periods of the certificates that are issued.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Lifetimes {
+pub(crate) struct CertificateLifetimes {
     pub(crate) node: Duration,
     pub(crate) user: Duration,
 }
 
-impl Lifetimes {
+impl CertificateLifetimes {
     fn of(self, role: Role) -> Duration {
         match role {
             Role::Metadata | Role::Data | Role::Validator | Role::Gateway => self.node,
@@ -43,7 +43,7 @@ impl Lifetimes {
 /// Handles join and certificate renewal requests.
 pub(crate) struct Enrollment {
     pub(crate) issuer: Arc<Issuer>,
-    pub(crate) lifetimes: Lifetimes,
+    pub(crate) lifetimes: CertificateLifetimes,
     pub(crate) state: Arc<State>,
     pub(crate) proposer: Proposer,
     pub(crate) reads: ReadIndex,
@@ -55,7 +55,7 @@ pub(crate) struct Enrollment {
 
 impl JoinHandler for Enrollment {
     async fn join(&self, request: JoinRequest) -> JoinReply {
-        let not_leader = match self.redeem(request.clone()).await {
+        let not_leader = match self.redeem_token(request.clone()).await {
             Err(error) if error.code == ErrorCode::NotLeader => error,
             reply => return reply,
         };
@@ -80,11 +80,11 @@ fn bad_token(why: String) -> RpcError {
 impl Enrollment {
     /// Returns the leader's response, or `None` if there is no leader that accepts forwarded requests.
     async fn forward(&self, request: JoinRequest) -> Option<Result<Response, RpcError>> {
-        if self.state.feature_level() < FORWARDED_JOINS {
+        if self.state.feature_level() < FORWARDED_JOINS_LEVEL {
             return None;
         }
         let leader = leader(&self.raft)?;
-        let target = target(&leader)?;
+        let target = rpc_target(&leader)?;
 
         let call = self.peers.wrap_request(&leader, RaftRequest::Join(request));
         let call = MetadataRequest::Raft(call).into();
@@ -92,7 +92,7 @@ impl Enrollment {
     }
 
     /// Consumes a token and issues its certificate. Fails with `NotLeader` on a follower.
-    pub(crate) async fn redeem(&self, request: JoinRequest) -> JoinReply {
+    pub(crate) async fn redeem_token(&self, request: JoinRequest) -> JoinReply {
         let JoinRequest { secret, name, csr } = request;
         let id = TokenId::of(&secret);
         self.reads.wait().await?;

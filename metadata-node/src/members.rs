@@ -16,7 +16,7 @@ use wmall_transport::progress;
 
 use crate::leader::not_leader;
 use crate::raft::{Peers, wait_for_learner};
-use crate::types::{Member, Raft, target};
+use crate::types::{Member, Raft, rpc_target};
 
 /// A membership change times out after this long without progress. Replication to a new member that
 /// is catching up counts as progress.
@@ -38,7 +38,10 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub(crate) async fn change(&self, command: MemberCommand) -> Result<Response, RpcError> {
+    pub(crate) async fn apply_membership_command(
+        &self,
+        command: MemberCommand,
+    ) -> Result<Response, RpcError> {
         // Retries need their own deadline, because replication to other members keeps postponing
         // the progress timeout below.
         let retry_until = std::time::Instant::now() + 2 * STALL_TIMEOUT;
@@ -171,7 +174,7 @@ impl Members {
             // Resume an earlier attempt to add this node that was interrupted.
             Some((_, same)) => same.incarnation,
             None => {
-                let target = target(&member)
+                let target = rpc_target(&member)
                     .ok_or_else(|| RpcError::internal("the member's name is invalid"))?;
                 let level = self.state.feature_level();
                 self.peers

@@ -22,13 +22,14 @@ use wmall_state::Margins;
 
 use self::insight::InsightMetrics;
 
-const STATES: [NodeState; 3] = [NodeState::Up, NodeState::Suspect, NodeState::Down];
+const ALL_NODE_STATES: [NodeState; 3] = [NodeState::Up, NodeState::Suspect, NodeState::Down];
 /// Values of the `kind` label of `wmall_capacity_bytes`.
-const CAPACITY: [&str; 2] = ["needed", "usable"];
+const CAPACITY_KIND_LABELS: [&str; 2] = ["needed", "usable"];
 /// Values of the `kind` label of `wmall_disk_bytes`.
-const DISK_KINDS: [&str; 2] = ["held", "capacity"];
+const DISK_BYTES_KIND_LABELS: [&str; 2] = ["held", "capacity"];
 /// Thresholds in `wmall_forecast_seconds`: the `ratio` label and its value in parts per million.
-const RATIOS: [(&str, u64); 3] = [("0.70", 700_000), ("0.85", 850_000), ("1.00", 1_000_000)];
+const FORECAST_THRESHOLDS: [(&str, u64); 3] =
+    [("0.70", 700_000), ("0.85", 850_000), ("1.00", 1_000_000)];
 
 /// The cluster-wide metrics that the leader exports.
 pub(crate) struct ClusterMetrics {
@@ -90,7 +91,7 @@ impl ClusterMetrics {
                 "wmall_data_nodes",
                 "Data nodes by state.",
                 "state",
-                &STATES.map(NodeState::as_str),
+                &ALL_NODE_STATES.map(NodeState::as_str),
             )?,
             tickets: metrics.gauge("wmall_tickets", "Open repair tickets: pieces known to be missing.")?,
             slots: metrics.gauges(
@@ -108,7 +109,7 @@ impl ClusterMetrics {
                 "wmall_capacity_bytes",
                 "Bytes that the cluster needs at full redundancy, and bytes of usable capacity.",
                 "kind",
-                &CAPACITY,
+                &CAPACITY_KIND_LABELS,
             )?,
             files: metrics.gauge("wmall_files", "Committed files.")?,
             bytes: metrics.gauge(
@@ -195,7 +196,7 @@ impl ClusterMetrics {
                 status.chunks.get(grade),
             );
         }
-        for state in STATES {
+        for state in ALL_NODE_STATES {
             let nodes = status
                 .nodes
                 .iter()
@@ -224,7 +225,7 @@ impl ClusterMetrics {
 
         let capacity = &status.capacity;
         self.ratio.set(capacity.ratio_ppm as f64 / 1e6);
-        for (kind, bytes) in CAPACITY
+        for (kind, bytes) in CAPACITY_KIND_LABELS
             .into_iter()
             .zip([capacity.needed_bytes, capacity.total_bytes])
         {
@@ -321,7 +322,7 @@ impl ClusterMetrics {
         self.disks.reset();
         for node in &status.nodes {
             for disk in &node.disks {
-                for (kind, bytes) in DISK_KINDS
+                for (kind, bytes) in DISK_BYTES_KIND_LABELS
                     .into_iter()
                     .zip([disk.used_bytes, disk.capacity_bytes])
                 {
@@ -348,7 +349,7 @@ impl ClusterMetrics {
             set(&self.margins.with_label_values(&labels), *chunks);
         }
 
-        for (name, ratio) in RATIOS {
+        for (name, ratio) in FORECAST_THRESHOLDS {
             let mut crossings = status
                 .forecast
                 .iter()

@@ -20,7 +20,7 @@ use wmall_transport::{Endpoint, Identity, Issuer, JoinServer, RenewBy, Renewal, 
 use crate::check::{check_identity, load_member_identity};
 use crate::config::Config;
 use crate::init::other_metadata_nodes;
-use crate::join::Lifetimes;
+use crate::join::CertificateLifetimes;
 use crate::leader::challenge_outcomes;
 use crate::ops::ROLE;
 use crate::parts::{NodeComponents, Storage};
@@ -50,7 +50,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     // volume nothing else can be opened until its space is released.
     let ballast = free_space::ballast(&data_dir, &config.raw.volume);
 
-    let lifetimes = Lifetimes {
+    let lifetimes = CertificateLifetimes {
         node: Duration::from_millis(config.raw.node_certificate_ms),
         user: Duration::from_millis(config.raw.user_certificate_ms),
     };
@@ -126,14 +126,14 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         if pristine && !config.raw.join {
             bootstrap::ensure_cluster(&config, born, &endpoint, &log, &parts.raft).await?;
         }
-        Err(parts.peers.stopped().await)
+        Err(parts.peers.wait_for_invalid_membership().await)
     };
     let outcome = tokio::select! {
         () = endpoint.serve(service) => Ok(()),
         stopped = bootstrap_and_watch => stopped.map_err(RunError::NotAMember),
         unsupported_level = poll_until_some(|| check_feature_level(&config, &state).err()) => Err(unsupported_level),
         () = shutdown.requested() => Ok(()),
-        failed = storage_failed(&state, &parts.raft) => Err(failed),
+        failed = wait_for_storage_failure(&state, &parts.raft) => Err(failed),
     };
 
     tasks.iter().for_each(JoinHandle::abort);
@@ -195,7 +195,7 @@ async fn open_storage(
         &data_dir.join("snapshots"),
         cluster.0,
     )?);
-    let mut log = log.purge_behind(snapshots.published());
+    let mut log = log.require_snapshot_before_purge(snapshots.watch_published_index());
 
     let state = match view::open(data_dir, &log, &snapshots) {
         // With no other members configured there is nowhere to fetch from, and the node must be added again.
@@ -218,7 +218,7 @@ async fn open_storage(
             if let Some(applied) = state
                 .applied()
                 .log_id
-                .filter(|applied| applied.index > log.last())
+                .filter(|applied| applied.index > log.last_index())
             {
                 log.purge(to_raft(&applied))
                     .await
@@ -233,9 +233,9 @@ async fn open_storage(
     if let Some(applied) = state
         .applied()
         .log_id
-        .filter(|applied| applied.index > log.last())
+        .filter(|applied| applied.index > log.last_index())
     {
-        let last = log.last();
+        let last = log.last_index();
         let acknowledged = applied.index;
         let by = "its own state database".into();
         return Err(NotAMember::RolledBack {
@@ -269,10 +269,10 @@ async fn load_identity(config: &Config, renewal: &Renewal) -> Result<Identity, R
 
 /// Feeds the watchdog for as long as the Raft core responds.
 async fn feed_watchdog(raft: Raft) {
-    const PAUSE: Duration = Duration::from_secs(5);
+    const FEED_INTERVAL: Duration = Duration::from_secs(5);
     while raft.with_raft_state(|_| ()).await.is_ok() {
         supervisor::alive();
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(FEED_INTERVAL).await;
     }
 }
 
@@ -285,11 +285,11 @@ fn check_feature_level(config: &Config, state: &State) -> Result<(), RunError> {
 }
 
 /// Waits until the state database fails or Raft stops unexpectedly, and returns the cause.
-async fn storage_failed(state: &State, raft: &Raft) -> RunError {
+async fn wait_for_storage_failure(state: &State, raft: &Raft) -> RunError {
     tokio::select! {
         // A failed state database cannot be trusted, and only a restart rebuilds it.
         why = poll_until_some(|| state.failed()) => RunError::ViewFailed(why),
-        why = raft_died(raft) => match state.failed() {
+        why = wait_for_raft_failure(raft) => match state.failed() {
             // A state database failure also stops Raft, so report it as the root cause.
             Some(error) => RunError::ViewFailed(error),
             None => RunError::Raft(why),
@@ -309,7 +309,7 @@ async fn poll_until_some<T>(check: impl Fn() -> Option<T>) -> T {
 }
 
 /// Waits until Raft stops unexpectedly and returns the reason.
-async fn raft_died(raft: &Raft) -> String {
+async fn wait_for_raft_failure(raft: &Raft) -> String {
     let mut metrics = raft.metrics();
     loop {
         if let Err(fatal) = &metrics.borrow_and_update().running_state {

@@ -17,7 +17,7 @@ use crate::dashboard::Dashboard;
 use crate::insight::InsightSource;
 use crate::leader::Proposer;
 use crate::metrics::ClusterMetrics;
-use crate::raft::leads_majority;
+use crate::raft::is_leader_with_quorum;
 use crate::status::StatusSource;
 
 /// Role name reported in `/version` and in the metrics.
@@ -82,7 +82,7 @@ impl Ops for MetadataOps {
 
     fn readiness(&self) -> Readiness {
         // Call this before borrowing the metrics below: a nested borrow can deadlock Raft.
-        let leads = leads_majority(&self.status.raft);
+        let leads = is_leader_with_quorum(&self.status.raft);
         let metrics = self.status.raft.metrics();
         let metrics = metrics.borrow();
 
@@ -97,7 +97,7 @@ impl Ops for MetadataOps {
     }
 
     fn may_stop(&self, nodes: &str) -> Option<Result<(), String>> {
-        if !leads_majority(&self.status.raft) {
+        if !is_leader_with_quorum(&self.status.raft) {
             return None;
         }
 
@@ -108,7 +108,7 @@ impl Ops for MetadataOps {
         let view = names.collect::<Result<BTreeSet<_>, _>>();
         let view = view.and_then(|names| {
             self.status
-                .stop_view(names, &self.status.links.latest(), Instant::now())
+                .preview_stopping_nodes(names, &self.status.links.latest(), Instant::now())
         });
 
         Some(
@@ -118,7 +118,7 @@ impl Ops for MetadataOps {
     }
 
     fn refresh(&self) -> Option<&Metrics> {
-        let leads = leads_majority(&self.status.raft);
+        let leads = is_leader_with_quorum(&self.status.raft);
         self.leader.set(i64::from(leads));
 
         let (term, last, applied) = {
@@ -139,7 +139,7 @@ impl Ops for MetadataOps {
             .endpoint
             .queues()
             .into_iter()
-            .chain(self.proposer.queues());
+            .chain(self.proposer.queue_usage());
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
         self.server
             .show(Some(certificate), self.endpoint.buffer_bytes(), queues);
@@ -153,7 +153,7 @@ impl Ops for MetadataOps {
         }
 
         // The error can be ignored here: an unreadable state database stops the process.
-        let (status, margins) = self.status.with_margins(Instant::now()).ok()?;
+        let (status, margins) = self.status.status_with_margins(Instant::now()).ok()?;
         self.cluster.update(&status, &margins);
 
         let chain_findings = self

@@ -58,7 +58,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
 
             let command = MemberCommand::SetAddress(own.clone());
             let result = match leads {
-                true => members.change(command).await,
+                true => members.apply_membership_command(command).await,
                 false => forward_change(&endpoint, &agreed, command).await,
             };
             match result {

@@ -26,20 +26,20 @@ use crate::config::{Config, RepairConfig};
 use crate::dashboard::Dashboard;
 use crate::init::other_metadata_nodes;
 use crate::insight::{InsightCaches, InsightSource};
-use crate::join::{Enrollment, Lifetimes};
+use crate::join::{CertificateLifetimes, Enrollment};
 use crate::leader::mover::{Mover, MoverReports};
 use crate::leader::reencode::Reencoder;
 use crate::leader::{
-    ActivityLog, Challenger, ClusterClock, Collector, GatewayReports, Graces, LinkMonitor,
+    ActivityLog, Challenger, ClusterClock, Collector, GatewayReports, GracePeriods, LinkMonitor,
     Liveness, NodeProber, ProbeFailures, Proposer, ReadIndex, RepairRules, Repairer, Volumes,
 };
 use crate::members::Members;
 use crate::ops::MetadataOps;
-use crate::raft::{LogStore, Machine, Network, Peers, SnapshotFolder, is_leader};
+use crate::raft::{LogStore, Network, Peers, SnapshotFolder, StateMachineAdapter, is_leader};
 use crate::rpc::{Service, SignatureCache};
 use crate::run_error::RunError;
 use crate::status::StatusSource;
-use crate::types::{Raft, target};
+use crate::types::{Raft, rpc_target};
 use crate::{free_space, own_address};
 
 /// Raft heartbeat interval and election timeouts, in milliseconds. They are generous because ten processes
@@ -50,10 +50,10 @@ const ELECTION_MAX_MS: u64 = 2_400;
 /// Maximum number of snapshot bytes per message.
 const SNAPSHOT_PART_BYTES: u64 = 2 << 20;
 /// Disks count as having vanished together if they go down within `down_after / TOGETHER_DIVISOR` of each other, or
-/// within `MIN_TOGETHER_MS` if that is longer. Heartbeats and planning rounds are each a second apart, so
+/// within `MIN_SIMULTANEOUS_FAILURE_WINDOW_MS` if that is longer. Heartbeats and planning rounds are each a second apart, so
 /// simultaneous failures can be detected that far apart.
-const TOGETHER_DIVISOR: u64 = 10;
-const MIN_TOGETHER_MS: u64 = 2_500;
+const SIMULTANEOUS_FAILURE_WINDOW_DIVISOR: u64 = 10;
+const MIN_SIMULTANEOUS_FAILURE_WINDOW_MS: u64 = 2_500;
 
 /// A member's Raft log, snapshots and state machine.
 #[derive(Clone)]
@@ -99,7 +99,7 @@ impl NodeComponents {
         (cluster, endpoint): (ClusterId, Endpoint),
         storage: Storage,
         issuer: Arc<Issuer>,
-        lifetimes: Lifetimes,
+        lifetimes: CertificateLifetimes,
     ) -> Result<Self, RunError> {
         let Storage {
             log,
@@ -120,10 +120,12 @@ impl NodeComponents {
         );
 
         if !log.is_pristine() {
-            peers.check_self(&other_members(config, &state)).await?;
+            peers
+                .check_own_state_with_peers(&other_members(config, &state))
+                .await?;
         }
 
-        let machine = Machine::new(state.clone(), snapshots.clone());
+        let machine = StateMachineAdapter::new(state.clone(), snapshots.clone());
         let map_versions = machine.map_versions();
         let raft = start_raft(config, &peers, log, machine, snapshots).await?;
         peers.attach_raft(raft.clone());
@@ -143,7 +145,7 @@ impl NodeComponents {
             state.clone(),
             peers.replication.clone(),
         );
-        let repairer = repairer(config, &raft, &state, &liveness, &clock);
+        let repairer = build_repairer(config, &raft, &state, &liveness, &clock);
         let reads = ReadIndex::start(raft.clone(), peers.clone());
         let links = Arc::new(LinkMonitor::new(
             raft.clone(),
@@ -199,7 +201,7 @@ impl NodeComponents {
         }
 
         let dashboard =
-            settings.map(|own| Dashboard::new(own, parts.insight(), parts.endpoint.clone()));
+            settings.map(|own| Dashboard::new(own, parts.insight_source(), parts.endpoint.clone()));
         parts.dashboard = dashboard
             .transpose()
             .map_err(|e| RunError::Dashboard(std::io::Error::other(e)))?;
@@ -207,7 +209,7 @@ impl NodeComponents {
     }
 
     /// Returns the handles needed to compute the cluster status.
-    pub(crate) fn status(&self) -> StatusSource {
+    pub(crate) fn status_source(&self) -> StatusSource {
         StatusSource {
             cluster: self.cluster,
             raft: self.raft.clone(),
@@ -225,9 +227,9 @@ impl NodeComponents {
         }
     }
 
-    pub(crate) fn insight(&self) -> InsightSource {
+    pub(crate) fn insight_source(&self) -> InsightSource {
         InsightSource {
-            status: self.status(),
+            status: self.status_source(),
             activity: self.activity.clone(),
             caches: self.caches.clone(),
             graces: self.collector().graces,
@@ -235,7 +237,7 @@ impl NodeComponents {
                 .config
                 .raw
                 .down_after_ms
-                .saturating_add(together_ms(&self.config)),
+                .saturating_add(simultaneous_failure_window_ms(&self.config)),
         }
     }
 
@@ -270,7 +272,7 @@ impl NodeComponents {
             wmall_tasks::spawn(self.mover().run()),
             wmall_tasks::spawn(self.repairer.clone().run(self.proposer.clone())),
             wmall_tasks::spawn(self.challenger(challenges).run()),
-            wmall_tasks::spawn(self.reach().run()),
+            wmall_tasks::spawn(self.node_prober().run()),
             wmall_tasks::spawn(self.links.clone().run(Duration::from_millis(raw.reach_ms))),
             wmall_tasks::spawn(self.links.clone().keep_members_connected()),
             wmall_tasks::spawn(propagate_revocations(
@@ -282,7 +284,7 @@ impl NodeComponents {
 
         let data_dir = raw.data_dir.clone();
         let volumes = self.volumes.clone();
-        tasks.push(wmall_tasks::spawn(free_space::watch_data(
+        tasks.push(wmall_tasks::spawn(free_space::monitor_data_volume(
             data_dir,
             raw.volume,
             ballast,
@@ -294,7 +296,7 @@ impl NodeComponents {
             let written = (state, snapshots);
             let clock = self.clock.clone();
             let watch = self.backups.clone();
-            tasks.push(wmall_tasks::spawn(backup::run(
+            tasks.push(wmall_tasks::spawn(backup::run_backup_schedule(
                 backups.clone(),
                 name,
                 written,
@@ -337,7 +339,7 @@ impl NodeComponents {
             state: self.storage.state.clone(),
             proposer: self.proposer.clone(),
             clock: self.clock.clone(),
-            graces: Graces {
+            graces: GracePeriods {
                 condemned_ms: raw.condemned_grace_ms,
                 upload_ms: raw.upload_grace_ms,
             },
@@ -361,7 +363,7 @@ impl NodeComponents {
         }
     }
 
-    fn reach(&self) -> NodeProber {
+    fn node_prober(&self) -> NodeProber {
         NodeProber {
             raft: self.raft.clone(),
             state: self.storage.state.clone(),
@@ -396,7 +398,7 @@ impl NodeComponents {
         let proposer = self.proposer.clone();
         let backups = self.backups.clone();
         let ops = MetadataOps::new(
-            self.insight(),
+            self.insight_source(),
             endpoint.clone(),
             proposer,
             backups,
@@ -421,8 +423,8 @@ impl NodeComponents {
             join_address,
             liveness: self.liveness.clone(),
             repairer: self.repairer.clone(),
-            status: self.status(),
-            insight: self.insight(),
+            status: self.status_source(),
+            insight: self.insight_source(),
             calls,
             telemetry: Telemetry::new(ops, metrics),
             signatures: SignatureCache::default(),
@@ -444,14 +446,14 @@ impl NodeComponents {
 }
 
 /// Builds the repairer, whose `repair` settings can be changed while the node runs.
-fn repairer(
+fn build_repairer(
     config: &Config,
     raft: &Raft,
     state: &Arc<State>,
     liveness: &Arc<Liveness>,
     clock: &Arc<ClusterClock>,
 ) -> Repairer {
-    let together_ms = together_ms(config);
+    let together_ms = simultaneous_failure_window_ms(config);
     let rules_of = move |repair: &RepairConfig| RepairRules {
         policy: Policy {
             together_ms,
@@ -497,7 +499,7 @@ fn other_members(config: &Config, state: &State) -> Vec<(NodeName, Target)> {
         .iter()
         .filter(|(id, _)| **id != config.id);
     let known = known
-        .filter_map(|(_, member)| target(member))
+        .filter_map(|(_, member)| rpc_target(member))
         .map(|target| (target.node.clone(), target));
 
     let all: BTreeMap<NodeName, Target> = other_metadata_nodes(config)
@@ -511,7 +513,7 @@ async fn start_raft(
     config: &Config,
     peers: &Arc<Peers>,
     log: LogStore,
-    machine: Machine,
+    machine: StateMachineAdapter,
     snapshots: Arc<SnapshotFolder>,
 ) -> Result<Raft, RunError> {
     let settings = openraft::Config {
@@ -596,6 +598,7 @@ async fn watch_leadership(raft: Raft, liveness: Arc<Liveness>) {
 }
 
 /// Returns the window within which disk failures count as simultaneous.
-fn together_ms(config: &Config) -> u64 {
-    (config.raw.down_after_ms / TOGETHER_DIVISOR).max(MIN_TOGETHER_MS)
+fn simultaneous_failure_window_ms(config: &Config) -> u64 {
+    (config.raw.down_after_ms / SIMULTANEOUS_FAILURE_WINDOW_DIVISOR)
+        .max(MIN_SIMULTANEOUS_FAILURE_WINDOW_MS)
 }

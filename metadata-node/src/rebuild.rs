@@ -28,7 +28,7 @@ use wmall_transport::{Endpoint, Identity};
 use crate::raft::{SnapshotError, SnapshotFolder};
 pub use agree::OtherMap;
 use agree::{AgreedMap, choose_map};
-use ask::{Addresses, fetch_maps, list_pieces, read_blocks, target_of};
+use ask::{Addresses, fetch_maps, list_pieces, read_manifest_blocks, target_of};
 use inventory::Inventory;
 use wmall_state::State;
 use write::RecoveredFileWriter;
@@ -144,7 +144,7 @@ pub async fn rebuild_onto(
         }
     }
 
-    inventory.check()?;
+    inventory.check_for_database_error()?;
     if let Some(last) = last.filter(|_| !without_silent || report.nodes.is_empty()) {
         let nodes: Vec<&str> = report.silent.iter().map(NodeName::as_str).collect();
         return Err(RebuildError::Silent {
@@ -153,7 +153,7 @@ pub async fn rebuild_onto(
         });
     }
 
-    read_blocks(&endpoint, &map, &seeds, &inventory).await?;
+    read_manifest_blocks(&endpoint, &map, &seeds, &inventory).await?;
     endpoint.close().await;
 
     write_snapshot(
@@ -212,7 +212,7 @@ fn write_snapshot(
     writer.add_chunks(report).map_err(|e| e.with_path(out))?;
     writer.flush().map_err(|e| e.with_path(out))?;
     writer.list.flush().map_err(failed)?;
-    found.check()?;
+    found.check_for_database_error()?;
 
     let file = OutFile::create(out).map_err(failed)?;
     let staged = file.staged(folder);

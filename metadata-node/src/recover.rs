@@ -128,10 +128,10 @@ impl Survivor {
 
         // Resolve symlinks, so that a link stays a link and its target is the directory that is swapped.
         let folder = &self.config.raw.data_dir;
-        let folder = fs::canonicalize(folder).map_err(cannot_change(folder))?;
+        let folder = fs::canonicalize(folder).map_err(io_error_for_path(folder))?;
         let building = with_suffix(&folder, ".recovering");
         if building.exists() {
-            fs::remove_dir_all(&building).map_err(cannot_change(&building))?;
+            fs::remove_dir_all(&building).map_err(io_error_for_path(&building))?;
         }
 
         let built = self.build_recovered_dir(&building, own).await;
@@ -141,7 +141,7 @@ impl Survivor {
 
         let permissions = fs::metadata(&folder).map(|m| m.permissions());
         let copied = permissions.and_then(|p| fs::set_permissions(&building, p));
-        copied.map_err(cannot_change(&building))?;
+        copied.map_err(io_error_for_path(&building))?;
 
         // Close all files before renaming the directory: the state database may create files by path.
         let Self {
@@ -221,7 +221,7 @@ impl Survivor {
 fn swap_directories(folder: &Path, new: &Path) -> Result<PathBuf, RecoverError> {
     let kept = with_suffix(folder, &format!(".before-recover-{}", now_ms()));
     let named = fs::rename(new, &kept).and_then(|()| sync_parent(folder));
-    named.map_err(cannot_change(new))?;
+    named.map_err(io_error_for_path(new))?;
 
     if let Err(source) = exchange(folder, &kept) {
         let back = fs::rename(&kept, new);
@@ -234,11 +234,11 @@ fn swap_directories(folder: &Path, new: &Path) -> Result<PathBuf, RecoverError> 
         });
     }
 
-    sync_parent(folder).map_err(cannot_change(folder))?;
+    sync_parent(folder).map_err(io_error_for_path(folder))?;
     Ok(kept)
 }
 
-fn cannot_change(path: &Path) -> impl FnOnce(io::Error) -> RecoverError + '_ {
+fn io_error_for_path(path: &Path) -> impl FnOnce(io::Error) -> RecoverError + '_ {
     move |source| RecoverError::Io {
         path: path.display().to_string(),
         source,

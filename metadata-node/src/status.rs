@@ -22,11 +22,11 @@ use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_an
 
 use crate::leader::mover::MoverReports;
 use crate::leader::{
-    Clocks, ClusterClock, GatewayReports, LinkMonitor, Liveness, ProbeFailures, Repairer, Space,
-    Volumes, refusing_pools,
+    ClockSkewReport, ClusterClock, ClusterSpace, GatewayReports, LinkMonitor, Liveness,
+    ProbeFailures, Repairer, Volumes, pools_without_write_quorum,
 };
 use crate::raft::Peers;
-use crate::summary::{outlook, summary};
+use crate::summary::{describe_capacity_outlook, describe_data_safety};
 use crate::types::Raft;
 
 /// Handles to the components from which the cluster status is computed.
@@ -49,25 +49,27 @@ pub(crate) struct StatusSource {
 
 impl StatusSource {
     pub(crate) fn compute(&self, now: Instant) -> Result<ClusterStatus, StoreError> {
-        Ok(self.with_grades(self.state.grades(&self.unavailable_disks(now))?, now))
+        Ok(self.status_from_grades(self.state.grades(&self.unavailable_disks(now))?, now))
     }
 
     /// Returns the cluster status, and each pool's chunk counts by margin: the number of further pieces a
     /// chunk can lose.
-    pub(crate) fn with_margins(
+    pub(crate) fn status_with_margins(
         &self,
         now: Instant,
     ) -> Result<(ClusterStatus, Margins), StoreError> {
         let (chunks, margins) = self
             .state
             .grades_and_margins(&self.unavailable_disks(now))?;
-        Ok((self.with_grades(chunks, now), margins))
+        Ok((self.status_from_grades(chunks, now), margins))
     }
 
     pub(crate) fn gateways(&self) -> Result<Vec<GatewayStatus>, StoreError> {
         Ok(self.gateways.statuses(
             self.state.gateways()?,
-            self.liveness.led_for(Instant::now()).unwrap_or_default(),
+            self.liveness
+                .time_as_leader(Instant::now())
+                .unwrap_or_default(),
         ))
     }
 
@@ -83,20 +85,20 @@ impl StatusSource {
         self.liveness.unavailable_disks(&self.state.topology(), now)
     }
 
-    fn with_grades(&self, chunks: GradeCounts, now: Instant) -> ClusterStatus {
+    fn status_from_grades(&self, chunks: GradeCounts, now: Instant) -> ClusterStatus {
         let topology = self.state.topology();
         let (index, counters) = self.state.counters();
-        let nodes = self.nodes(&topology, &counters, now);
+        let nodes = self.node_statuses(&topology, &counters, now);
         let chunk_bytes = counters.pools.values().map(|p| p.bytes).sum();
         let redundant_bytes = redundant_bytes(&topology, &counters);
 
-        let space = Space::now(&topology, &counters, &self.liveness, now);
-        let Clocks {
+        let space = ClusterSpace::capture(&topology, &counters, &self.liveness, now);
+        let ClockSkewReport {
             now_ms,
             behind_ms: clock_behind_ms,
             ahead_ms: clock_ahead_ms,
             all: clocks,
-        } = self.clock.clocks();
+        } = self.clock.skew_report();
         let capacity = space.report();
         let forecast = space.forecast(&self.state, &self.mover.savings(), &capacity, now_ms);
 
@@ -113,8 +115,8 @@ impl StatusSource {
         ClusterStatus {
             cluster: self.cluster.to_string(),
             feature_level: counters.feature_level,
-            summary: summary(&chunks, &nodes, &capacity)
-                + &outlook(&capacity, forecast.as_ref(), now_ms),
+            summary: describe_data_safety(&chunks, &nodes, &capacity)
+                + &describe_capacity_outlook(&capacity, forecast.as_ref(), now_ms),
             chunks,
             files: counters.files,
             objects: counters.objects,
@@ -140,7 +142,7 @@ impl StatusSource {
             clock_ahead_ms,
             clocks,
             clones: self.state.clones(now_ms),
-            volumes: self.volumes.all(),
+            volumes: self.volumes.volume_statuses(),
             metadata_full: self.volumes.full_reason(),
             index,
         }
@@ -165,11 +167,11 @@ impl StatusSource {
     }
 
     /// Returns the state of the moves and the mirrors.
-    pub(crate) fn upkeep(&self) -> Result<Upkeep, StoreError> {
+    pub(crate) fn moves_and_mirrors(&self) -> Result<Upkeep, StoreError> {
         Ok(Upkeep {
             now_ms: self.clock.now_ms(),
             moves: self.state.move_jobs()?,
-            stalled: self.mover.stalled(),
+            stalled: self.mover.stalled_buckets(),
             mirrors: self.state.mirrors()?,
         })
     }
@@ -182,7 +184,8 @@ impl StatusSource {
     ) -> Result<PlannedCapacity, RpcError> {
         let topology = self.state.topology();
         let (_, counters) = self.state.counters();
-        let space = Space::now(&topology, &counters, &self.liveness, now).changed(plan)?;
+        let space = ClusterSpace::capture(&topology, &counters, &self.liveness, now)
+            .with_hardware_plan(plan)?;
         let capacity = wmall_placement::capacity(&space.disks, &space.pools);
         let forecast = space.forecast(
             &self.state,
@@ -240,11 +243,11 @@ impl StatusSource {
         let writable = self.writable_disks(nodes);
         let restored = counters.feed_epoch == NO_EPOCH;
         WriteStatus {
-            refusing: refusing_pools(topology, &writable),
+            refusing: pools_without_write_quorum(topology, &writable),
             fenced_before_ms: counters.fenced_before_ms,
             waiting_ms: self
                 .liveness
-                .led_for(now)
+                .time_as_leader(now)
                 .filter(|_| restored)
                 .map(|led| led.as_millis() as u64),
         }
@@ -264,7 +267,7 @@ impl StatusSource {
         };
 
         // A member that is not the leader gets no responses, so it reports no member as unresponsive.
-        let led = self.liveness.led_for(now).unwrap_or_default();
+        let led = self.liveness.time_as_leader(now).unwrap_or_default();
         self.peers.answers().retain(|name| {
             metrics
                 .membership_config
@@ -301,7 +304,12 @@ impl StatusSource {
         metrics.membership_config.nodes().map(member).collect()
     }
 
-    fn nodes(&self, topology: &Topology, counters: &Counters, now: Instant) -> Vec<NodeStatus> {
+    fn node_statuses(
+        &self,
+        topology: &Topology,
+        counters: &Counters,
+        now: Instant,
+    ) -> Vec<NodeStatus> {
         let slots = slots_by_disk(topology);
         topology
             .nodes
@@ -319,8 +327,8 @@ impl StatusSource {
         now: Instant,
     ) -> NodeStatus {
         let (state, silent, heard) = self.liveness.node_state(&node.name, now);
-        let returns = self.liveness.returns(&node.name, now);
-        let facts = self.liveness.facts(&node.name);
+        let returns = self.liveness.recent_heartbeat_gap_count(&node.name, now);
+        let facts = self.liveness.process_facts(&node.name);
 
         let disks = topology
             .disks
@@ -364,7 +372,7 @@ impl StatusSource {
                 .maintenance_until_ms
                 .filter(|until| *until > self.clock.now_ms()),
             silent_ms: silent.map(|d| d.as_millis() as u64),
-            failed_calls: self.failures.of(node),
+            failed_calls: self.failures.consecutive_failures(node),
             release: self.state.release_of(&node.name),
             returns,
             facts,

@@ -5,7 +5,7 @@ use wmall_proto::grade::{Grade, GradeCounts};
 use wmall_proto::status::{DiskStatus, NodeState, NodeStatus};
 
 /// Returns the summary's sentence about the completeness ratio, or an empty string if the level is safe.
-fn fullness(capacity: &CapacityReport) -> String {
+fn describe_fullness(capacity: &CapacityReport) -> String {
     let ratio = match capacity.ratio_ppm {
         CapacityReport::NO_ROOM_PPM => "there is no usable capacity".to_string(),
         ppm => format!("the completeness ratio is {:.2}", ppm as f64 / 1e6),
@@ -24,7 +24,7 @@ fn fullness(capacity: &CapacityReport) -> String {
 
 /// Returns the summary's sentences about the days left until the capacity alarm, and about whether the data
 /// would fit without the largest node.
-pub(crate) fn outlook(
+pub(crate) fn describe_capacity_outlook(
     capacity: &CapacityReport,
     forecast: Option<&Forecast>,
     now_ms: u64,
@@ -77,7 +77,7 @@ pub(crate) fn outlook(
 }
 
 /// Returns the status summary: whether the data is safe and, if not, why.
-pub(crate) fn summary(
+pub(crate) fn describe_data_safety(
     chunks: &GradeCounts,
     nodes: &[NodeStatus],
     capacity: &CapacityReport,
@@ -141,5 +141,5 @@ pub(crate) fn summary(
         Grade::Lost => format!("Lost: {} chunks have too few pieces left.", chunks.lost),
     };
 
-    verdict + &because + &fullness(capacity)
+    verdict + &because + &describe_fullness(capacity)
 }

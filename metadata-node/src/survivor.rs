@@ -28,7 +28,7 @@ use crate::born::MemberIdentity;
 use crate::config::Config;
 use crate::raft::position::{members_to_raft, to_raft};
 use crate::raft::{
-    LogStore, LogStoreError, Machine, SnapshotError, SnapshotFolder, SnapshotSummary,
+    LogStore, LogStoreError, SnapshotError, SnapshotFolder, SnapshotSummary, StateMachineAdapter,
 };
 use crate::types::{Member, TypeConfig};
 use crate::view::{self, ViewError};
@@ -221,14 +221,14 @@ impl Survivor {
 
         // Use a temporary name, so that a later start never mistakes this file for a snapshot to fall back
         // to.
-        let base = snapshots.exporting(wmall_runtime::random::bytes());
+        let base = snapshots.temporary_export_path(wmall_runtime::random::bytes());
         self.snapshots.write(&self.state, &base)?;
         let state = State::open(crate::view::create_empty(&folder.join("view"))?)?;
         snapshots.restore(&base, &state)?;
         fs::remove_file(&base).map_err(SnapshotError::Io)?;
 
         let state = Arc::new(state);
-        let mut machine = Machine::new(state.clone(), snapshots.clone());
+        let mut machine = StateMachineAdapter::new(state.clone(), snapshots.clone());
         let mut next = self.unapplied.start;
         while next < self.unapplied.end {
             let entries = read_page(&mut self.log, next..self.unapplied.end).await?;

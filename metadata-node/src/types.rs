@@ -21,7 +21,7 @@ openraft::declare_raft_types!(
 pub type Raft = openraft::Raft<TypeConfig>;
 
 /// Returns the call target for a member, or `None` if its name is invalid.
-pub fn target(member: &Member) -> Option<wmall_transport::Target> {
+pub fn rpc_target(member: &Member) -> Option<wmall_transport::Target> {
     let node = NodeName::new(member.name.as_str()).ok()?;
     Some(wmall_transport::Target {
         role: Role::Metadata,

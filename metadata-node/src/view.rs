@@ -35,7 +35,7 @@ pub enum ViewError {
 /// Opens the state database in the data directory `folder`, rebuilding it if necessary.
 pub fn open(folder: &Path, log: &LogStore, snapshots: &SnapshotFolder) -> Result<State, ViewError> {
     let path = folder.join("view");
-    let purged = log.purged().map_or(0, |id| id.index);
+    let purged = log.last_purged_log_id().map_or(0, |id| id.index);
 
     if let Some(state) = open_trusted(&path) {
         if state.applied().index() >= purged {

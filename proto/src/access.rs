@@ -93,10 +93,10 @@ impl Role {
     /// Returns true if a principal with this role may make `call`.
     pub fn may_call(self, call: CallKind) -> bool {
         use CallKind as C;
-        let call = governing_call(call);
+        let call = call_for_permission_check(call);
         match self {
             Self::Metadata => {
-                moves_objects(call)
+                is_needed_for_pool_moves(call)
                     || matches!(call, C::Raft | C::Status | C::Member | C::Renew | C::Issuer)
                     || matches!(call, C::Challenge | C::Snapshot | C::GetTopology)
             }
@@ -192,7 +192,7 @@ impl Role {
 
 /// Returns whether `call` is among the calls that the metadata leader makes to move objects between
 /// pools.
-fn moves_objects(call: CallKind) -> bool {
+fn is_needed_for_pool_moves(call: CallKind) -> bool {
     use CallKind as C;
     matches!(
         call,
@@ -209,7 +209,7 @@ fn moves_objects(call: CallKind) -> bool {
 
 /// Returns the call whose permission applies to `call`. A call that extends another call shares its
 /// permission.
-fn governing_call(call: CallKind) -> CallKind {
+fn call_for_permission_check(call: CallKind) -> CallKind {
     match call {
         CallKind::Gateways | CallKind::Network => CallKind::Status,
         CallKind::Probe => CallKind::Challenge,

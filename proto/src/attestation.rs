@@ -8,7 +8,7 @@ use ed25519_zebra::{Signature, SigningKey, VerificationKey};
 use crate::ids::{ChunkId, ClusterId, DiskId, Incarnation, PoolId};
 
 /// Domain separator and version of the signed bytes.
-const DOMAIN: &[u8; 16] = b"wmall.attest..v1";
+const SIGNING_DOMAIN: &[u8; 16] = b"wmall.attest..v1";
 
 /// A disk's statement to one caller that it currently holds a piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -47,7 +47,7 @@ impl Attestation {
     /// Returns the canonical bytes to sign. The layout is in `docs/formats.md`.
     pub fn signing_bytes(&self, cluster: &ClusterId) -> Vec<u8> {
         let mut out = Vec::with_capacity(107);
-        out.extend_from_slice(DOMAIN);
+        out.extend_from_slice(SIGNING_DOMAIN);
         out.extend_from_slice(&cluster.0);
         out.extend_from_slice(&self.disk.0.to_le_bytes());
         out.extend_from_slice(&self.incarnation.0);

@@ -12,11 +12,11 @@ use ed25519_zebra::{Signature, SigningKey, VerificationKey};
 use crate::ids::{ClusterId, DiskId, Incarnation};
 
 /// Maximum number of leaves under one signature.
-pub const MAX_BATCH: usize = 1 << MAX_DEPTH;
+pub const MAX_BATCH: usize = 1 << MAX_MERKLE_DEPTH;
 /// Maximum number of hashes on the path from a leaf to the root.
-const MAX_DEPTH: usize = 3;
+const MAX_MERKLE_DEPTH: usize = 3;
 /// Domain separator and version of the signed bytes.
-const DOMAIN: &[u8; 16] = b"wmall.receipt.v2";
+const SIGNING_DOMAIN: &[u8; 16] = b"wmall.receipt.v2";
 /// Length of the signed statement in bytes.
 const STATEMENT_BYTES: usize = 84;
 
@@ -35,7 +35,7 @@ pub struct Sibling {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct BatchSignature {
     /// Siblings from the leaf upwards. Unused entries at the end are `None`.
-    pub path: [Option<Sibling>; MAX_DEPTH],
+    pub path: [Option<Sibling>; MAX_MERKLE_DEPTH],
     /// Ed25519 signature over the cluster id, the disk id, the disk's incarnation and the root.
     pub signature: [u8; 64],
 }
@@ -53,10 +53,16 @@ pub struct Signer {
 
 impl Signer {
     /// Returns the canonical bytes to sign. The layout is in `docs/formats.md`.
-    fn statement(&self, root: &Hash) -> [u8; STATEMENT_BYTES] {
+    fn signing_bytes(&self, root: &Hash) -> [u8; STATEMENT_BYTES] {
         let mut out = [0; STATEMENT_BYTES];
         let disk = self.disk.0.to_le_bytes();
-        let fields: [&[u8]; 5] = [DOMAIN, &self.cluster.0, &disk, &self.incarnation.0, root];
+        let fields: [&[u8]; 5] = [
+            SIGNING_DOMAIN,
+            &self.cluster.0,
+            &disk,
+            &self.incarnation.0,
+            root,
+        ];
 
         let mut at = 0;
         for field in fields {
@@ -70,7 +76,7 @@ impl Signer {
     pub(crate) fn sign(&self, leaves: &[Vec<u8>], key: &SigningKey) -> Vec<BatchSignature> {
         debug_assert!(leaves.len() <= MAX_BATCH);
         let (root, paths) = root_and_paths(leaves.iter().map(|bytes| leaf_hash(bytes)).collect());
-        let signature = key.sign(&self.statement(&root)).to_bytes();
+        let signature = key.sign(&self.signing_bytes(&root)).to_bytes();
         paths
             .into_iter()
             .map(|path| BatchSignature { path, signature })
@@ -79,9 +85,9 @@ impl Signer {
 
     /// Signs one leaf.
     pub(crate) fn sign_one(&self, bytes: &[u8], key: &SigningKey) -> BatchSignature {
-        let signature = key.sign(&self.statement(&leaf_hash(bytes))).to_bytes();
+        let signature = key.sign(&self.signing_bytes(&leaf_hash(bytes))).to_bytes();
         BatchSignature {
-            path: [None; MAX_DEPTH],
+            path: [None; MAX_MERKLE_DEPTH],
             signature,
         }
     }
@@ -99,14 +105,14 @@ impl BatchSignature {
                     false => node_hash(&below, &sibling.hash),
                 });
         SignedRoot {
-            statement: signer.statement(&root),
+            statement: signer.signing_bytes(&root),
             signature: self.signature,
         }
     }
 
     /// Returns true if the signature covers only one receipt.
     pub fn is_single(&self) -> bool {
-        self.path == [None; MAX_DEPTH]
+        self.path == [None; MAX_MERKLE_DEPTH]
     }
 }
 
@@ -143,9 +149,9 @@ fn node_hash(left: &Hash, right: &Hash) -> Hash {
 }
 
 /// Returns the Merkle root of these leaves and the path of each leaf.
-fn root_and_paths(mut level: Vec<Hash>) -> (Hash, Vec<[Option<Sibling>; MAX_DEPTH]>) {
-    let mut paths = vec![[None; MAX_DEPTH]; level.len()];
-    for depth in 0..MAX_DEPTH {
+fn root_and_paths(mut level: Vec<Hash>) -> (Hash, Vec<[Option<Sibling>; MAX_MERKLE_DEPTH]>) {
+    let mut paths = vec![[None; MAX_MERKLE_DEPTH]; level.len()];
+    for depth in 0..MAX_MERKLE_DEPTH {
         for (number, path) in paths.iter_mut().enumerate() {
             let position = number >> depth;
             let Some(hash) = level.get(position ^ 1) else {

@@ -128,7 +128,7 @@ impl CapacityReport {
     /// Returns how full the cluster would be, in millionths, after `bytes` more are written.
     /// Internal and unstable.
     #[doc(hidden)]
-    pub fn ratio_with(&self, bytes: u64) -> u64 {
+    pub fn fullness_ppm_after_writing(&self, bytes: u64) -> u64 {
         self.ratio_ppm.saturating_add(self.share_ppm(bytes))
     }
 
@@ -150,7 +150,7 @@ impl CapacityReport {
     ///
     /// `released_bytes` is the size of the data that awaits deletion. Internal and unstable.
     #[doc(hidden)]
-    pub fn move_ceiling_ppm(&self, saves_space: bool, released_bytes: u64) -> u64 {
+    pub fn max_fullness_ppm_for_moves(&self, saves_space: bool, released_bytes: u64) -> u64 {
         const MARGIN_PPM: u64 = 10_000;
         if !saves_space {
             return CapacityLevel::DANGER_PPM - MARGIN_PPM;
@@ -288,7 +288,7 @@ mod tests {
                 total_bytes: 1000,
                 ..CapacityReport::default()
             };
-            report.move_ceiling_ppm(saves_space, released_bytes)
+            report.max_fullness_ppm_for_moves(saves_space, released_bytes)
         };
 
         assert_eq!(ceiling(true, 300, 0), 690_000);

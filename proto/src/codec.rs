@@ -43,9 +43,9 @@ pub enum CodecError {
     },
 }
 
-type Config = Configuration<LittleEndian, Fixint, Limit<MAX_MESSAGE>>;
+type BincodeConfig = Configuration<LittleEndian, Fixint, Limit<MAX_MESSAGE>>;
 
-fn config() -> Config {
+fn decoder_config() -> BincodeConfig {
     bincode::config::standard()
         .with_fixed_int_encoding()
         .with_limit::<MAX_MESSAGE>()
@@ -72,7 +72,7 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
         });
     }
 
-    let (value, used) = bincode::decode_from_slice(bytes, config())
+    let (value, used) = bincode::decode_from_slice(bytes, decoder_config())
         .map_err(|e| CodecError::Malformed(describe_decode_error(e)))?;
     match bytes.len() - used {
         0 => Ok(value),

@@ -14,7 +14,7 @@ use crate::file::ObjectRecord;
 use crate::versions::{Properties, VersionId};
 
 /// Value of `max_lag_ms` for a mirror that reports its progress, but is never flagged as lagging.
-pub const UNMONITORED: u64 = u64::MAX;
+pub const UNMONITORED_MAX_LAG_MS: u64 = u64::MAX;
 
 /// A version or a delete marker, as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -40,7 +40,7 @@ pub struct VersionContent {
 /// Start times of a mirror's passes, in milliseconds since the Unix epoch. A pass is one round of
 /// copying the bucket.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
-pub struct PassTimes {
+pub struct MirrorPassStartTimes {
     pub latest_ms: u64,
     /// Start of the last complete pass. The mirror has everything that was written earlier.
     pub complete_ms: u64,
@@ -52,7 +52,7 @@ pub struct MirrorCoverage {
     /// Time of the bucket's creation or of the last metadata restore, whichever is later. The
     /// bucket's metadata reflects every write since then.
     pub continuous_since_ms: u64,
-    pub passes: BTreeMap<String, PassTimes>,
+    pub passes: BTreeMap<String, MirrorPassStartTimes>,
 }
 
 /// Returns the name under which a user's mirror is recorded. It includes the user, so that other

@@ -92,7 +92,7 @@ impl Grant {
     }
 }
 
-fn add_actor(hasher: &mut blake3::Hasher, Actor { role, name }: &Actor) {
+fn hash_actor(hasher: &mut blake3::Hasher, Actor { role, name }: &Actor) {
     hasher
         .update(role.as_str().as_bytes())
         .update(&[0])
@@ -109,9 +109,15 @@ impl GrantKey {
         }
     }
 
-    fn tag(&self, to: &Actor, file: &FileId, chunk: &ChunkId, expires_ms: u64) -> blake3::Hash {
+    fn chunk_mac(
+        &self,
+        to: &Actor,
+        file: &FileId,
+        chunk: &ChunkId,
+        expires_ms: u64,
+    ) -> blake3::Hash {
         let mut hasher = blake3::Hasher::new_keyed(&self.secret);
-        add_actor(
+        hash_actor(
             hasher
                 .update(&file.0)
                 .update(&chunk.0)
@@ -124,7 +130,7 @@ impl GrantKey {
     /// Issues a grant for the first [`GRANT_CHUNKS`] of `chunks`. The caller has checked that they belong to the file.
     pub fn grant(&self, to: &Actor, file: FileId, chunks: &[ChunkId], now_ms: u64) -> Grant {
         let expires_ms = now_ms.saturating_add(GRANT_TTL_MS);
-        let tag = |chunk| self.tag(to, &file, chunk, expires_ms).into();
+        let tag = |chunk| self.chunk_mac(to, &file, chunk, expires_ms).into();
         Grant {
             epoch: self.epoch,
             file,
@@ -150,7 +156,7 @@ impl GrantKey {
             () if pass.epoch != self.epoch => {
                 "was issued under another key, because permissions have changed"
             }
-            () if self.tag(caller, &pass.file, chunk, pass.expires_ms) != pass.tag => {
+            () if self.chunk_mac(caller, &pass.file, chunk, pass.expires_ms) != pass.tag => {
                 "was not issued to this caller for this chunk"
             }
             () if pass.expires_ms <= now_ms => "has expired",
@@ -167,7 +173,7 @@ impl GrantKey {
 /// Computes a proof that `caller` has the bytes of a piece, and not just their hash.
 pub fn possession(caller: &Actor, piece: &[u8]) -> blake3::Hash {
     let mut key = blake3::Hasher::new_derive_key("wmall 2026 possession v1");
-    add_actor(&mut key, caller);
+    hash_actor(&mut key, caller);
     blake3::keyed_hash(key.finalize().as_bytes(), piece)
 }
 

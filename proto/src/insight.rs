@@ -47,7 +47,7 @@ pub struct UsageRecord {
 /// Why the cluster keeps a chunk that no current object references. If several reasons apply to one
 /// chunk, it is counted only under the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum KeptFor {
+pub enum ChunkKeepReason {
     OldVersion,
     Upload,
     Undelete,
@@ -56,7 +56,7 @@ pub enum KeptFor {
 
 /// The chunks of one pool that are kept for one reason.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Kept {
+pub struct KeptChunkTotals {
     /// Total size of the chunks, without redundancy.
     pub bytes: u64,
     /// The time by which all of the chunks are unreferenced. It may be in the past.
@@ -64,4 +64,4 @@ pub struct Kept {
 }
 
 /// Totals of the chunks that no current object references, by pool and reason.
-pub type KeptChunks = BTreeMap<(crate::PoolId, KeptFor), Kept>;
+pub type KeptChunks = BTreeMap<(crate::PoolId, ChunkKeepReason), KeptChunkTotals>;

@@ -20,7 +20,7 @@ pub const JOIN_ALPN: &[u8] = b"wmall-join/1";
 /// Maximum size in bytes of a request or response on the join port.
 pub const MAX_JOIN_MESSAGE: usize = 16 << 10;
 /// Maximum number of metadata nodes in a token.
-const MAX_ADDRESSES: usize = 8;
+const MAX_ADDRESSES_PER_TOKEN: usize = 8;
 const TOKEN_PREFIX: &str = "wmall-join-1.";
 
 /// A metadata node as it is listed in a join token.
@@ -113,7 +113,7 @@ impl FromStr for JoinToken {
         }
 
         let token: Self = codec::decode(bytes).map_err(|_| TokenError::Damaged)?;
-        let has_valid_address_count = (1..=MAX_ADDRESSES).contains(&token.metadata.len());
+        let has_valid_address_count = (1..=MAX_ADDRESSES_PER_TOKEN).contains(&token.metadata.len());
         has_valid_address_count
             .then_some(token)
             .ok_or(TokenError::Damaged)

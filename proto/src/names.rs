@@ -38,7 +38,8 @@ pub enum NameError {
     },
 }
 
-const LABEL_RULE: &str = "lower-case letters, digits, '-' and '.', starting with a letter or digit";
+const LABEL_SYNTAX_HINT: &str =
+    "lower-case letters, digits, '-' and '.', starting with a letter or digit";
 
 fn check_label(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 63)?;
@@ -48,14 +49,14 @@ fn check_label(kind: &'static str, text: &str) -> Result<(), NameError> {
     match text.char_indices().find(|&at| !allowed(at)) {
         Some((_, found)) => Err(NameError::Character {
             kind,
-            allowed: LABEL_RULE,
+            allowed: LABEL_SYNTAX_HINT,
             found,
         }),
         None => Ok(()),
     }
 }
 
-fn check_object(kind: &'static str, text: &str) -> Result<(), NameError> {
+fn check_object_name(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 1024)?;
     match text.chars().find(|c| c.is_control()) {
         Some(found) => Err(NameError::Character {
@@ -69,15 +70,15 @@ fn check_object(kind: &'static str, text: &str) -> Result<(), NameError> {
 
 /// RFC 1123 names, plus underscores, which service names use in practice. The last label must not be all
 /// digits, because resolvers would read the name as a full or partial IP address.
-const HOST_RULE: &str =
+const HOST_SYNTAX_HINT: &str =
     "dot-separated labels of letters, digits, '-' and '_', with a last label that is not a number";
 
-fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
+fn check_host_name(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 253)?;
     let invalid_character = |found| {
         Err(NameError::Character {
             kind,
-            allowed: HOST_RULE,
+            allowed: HOST_SYNTAX_HINT,
             found,
         })
     };
@@ -200,11 +201,11 @@ name!(
 );
 name!(
     /// A host name, resolved to an IP address by DNS or `/etc/hosts`.
-    HostName, "host", check_host
+    HostName, "host", check_host_name
 );
 name!(
     /// Name of an object within its bucket: up to 1024 bytes of UTF-8 without control characters.
-    ObjectName, "object", check_object
+    ObjectName, "object", check_object_name
 );
 
 #[cfg(test)]

@@ -107,14 +107,18 @@ impl NetworkStatus {
             .iter()
             .any(|link| link.path.is_some())
         {
-            status.critical_sites = status.sites().into_iter().filter(is_critical).collect();
+            status.critical_sites = status
+                .group_nodes_by_site()
+                .into_iter()
+                .filter(is_critical)
+                .collect();
         }
         status
     }
 
     /// Groups the nodes into sites: the connected components of the links whose round trip is below
     /// `SAME_SITE`.
-    fn sites(&self) -> Vec<BTreeSet<String>> {
+    fn group_nodes_by_site(&self) -> Vec<BTreeSet<String>> {
         let mut sites: Vec<BTreeSet<String>> = Vec::new();
         let mut merge = |nodes: &[&String]| {
             let overlapping =
@@ -142,7 +146,7 @@ impl NetworkStatus {
 
     /// Returns the broken links, and the first link from each site to each other site.
     pub fn between_sites(&self) -> Vec<&Link> {
-        let sites = self.sites();
+        let sites = self.group_nodes_by_site();
         let mut seen = BTreeSet::new();
         let is_shown = |link: &&Link| {
             let [from, to] = [&link.from, &link.to]

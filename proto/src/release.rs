@@ -84,35 +84,35 @@ pub const LIFECYCLE: u32 = 7;
 pub const VERSIONS: u32 = 7;
 /// The first level at which followers forward join requests. Internal and unstable.
 #[doc(hidden)]
-pub const FORWARDED_JOINS: u32 = 8;
+pub const FORWARDED_JOINS_LEVEL: u32 = 8;
 /// The first feature level at which a mirror's copy of an object records when the original was
 /// written, and a copy can be used to repair a lost file. Internal and unstable.
 #[doc(hidden)]
-pub const WHOLE_COPIES: u32 = 8;
+pub const COPY_ORIGINS_LEVEL: u32 = 8;
 /// The first feature level at which the periods that users set start at wall-clock time if the
 /// cluster clock lags behind it. Internal and unstable.
 #[doc(hidden)]
-pub const WALL_CLOCK: u32 = 8;
+pub const WALL_CLOCK_PERIODS_LEVEL: u32 = 8;
 /// The first level at which lifecycle expiry waits for mirrors and records an event. Internal and
 /// unstable.
 #[doc(hidden)]
-pub const GUARDED_EXPIRY: u32 = 8;
+pub const MIRROR_AWARE_EXPIRY_LEVEL: u32 = 8;
 /// The first feature level at which undeleting an object removes its delete markers, and succeeds
 /// even if the bucket's quota is used up. Internal and unstable.
 #[doc(hidden)]
-pub const MARKER_UNDO: u32 = 8;
+pub const DELETE_MARKER_UNDO_LEVEL: u32 = 8;
 /// The first level that stores a lifecycle configuration as it was written.
 /// Internal and unstable.
 #[doc(hidden)]
-pub const LIFECYCLE_TEXT: u32 = 8;
+pub const LIFECYCLE_TEXT_LEVEL: u32 = 8;
 /// The first level with usage history and the activity counters of data nodes. Internal and
 /// unstable.
 #[doc(hidden)]
-pub const INSIGHT: u32 = 8;
+pub const USAGE_HISTORY_LEVEL: u32 = 8;
 
 /// Oldest feature level that this release supports.
 const OLDEST_LEVEL: u32 = 1;
-const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;
+const NEWEST_LEVEL: u32 = LEVELS[LEVELS.len() - 1].0;
 
 /// The release that a process runs, and the feature levels that it supports.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -186,7 +186,7 @@ impl fmt::Display for Release {
 
 #[cfg(not(feature = "testing"))]
 fn newest() -> u32 {
-    NEWEST
+    NEWEST_LEVEL
 }
 
 #[cfg(feature = "testing")]
@@ -197,7 +197,7 @@ use pretended::newest;
 pub mod pretended {
     use std::sync::atomic::{AtomicU32, Ordering};
 
-    static NEWEST: AtomicU32 = AtomicU32::new(super::NEWEST);
+    static NEWEST: AtomicU32 = AtomicU32::new(super::NEWEST_LEVEL);
 
     pub(super) fn newest() -> u32 {
         NEWEST.load(Ordering::Relaxed)

@@ -158,7 +158,7 @@ impl<K: Ord + Clone> Ledger<K> {
             },
         };
 
-        self.record(who, taken);
+        self.add_usage(who, taken);
         Ok(taken)
     }
 
@@ -169,11 +169,11 @@ impl<K: Ord + Clone> Ledger<K> {
             room: amount,
             reserve: 0,
         };
-        self.record(who, taken);
+        self.add_usage(who, taken);
         taken
     }
 
-    fn record(&mut self, who: &K, taken: Taken) {
+    fn add_usage(&mut self, who: &K, taken: Taken) {
         self.total_usage.room = self.total_usage.room.saturating_add(taken.room);
         self.total_usage.reserve = self.total_usage.reserve.saturating_add(taken.reserve);
         if taken.total() > 0 {

@@ -13,8 +13,8 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use crate::{Cluster, bytes};
 
 /// Number of files in one load. They are sent in bursts, over about a second.
-const FILES: u64 = 400;
-const BURST: u64 = 40;
+const FILES_PER_LOAD: u64 = 400;
+const FILES_PER_BURST: u64 = 40;
 
 /// Uploads in progress.
 pub struct BatchLoad {
@@ -37,13 +37,15 @@ impl BatchLoad {
                 bytes(n + 1, 2000),
             )
         };
-        let files: Vec<(BucketName, ObjectName, _)> =
-            (round * FILES..(round + 1) * FILES).map(file).collect();
+        let files: Vec<(BucketName, ObjectName, _)> = (round * FILES_PER_LOAD
+            ..(round + 1) * FILES_PER_LOAD)
+            .map(file)
+            .collect();
 
         let client = runtime.block_on(Client::connect(&config)).unwrap();
         let paced =
             stream::iter((0..).zip(files.clone())).then(async |(n, (bucket, name, content))| {
-                if n % BURST == 0 {
+                if n % FILES_PER_BURST == 0 {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
                 // Require that the object does not exist yet. If a retried upload were committed

@@ -61,7 +61,7 @@ impl Bridge {
             run_or_panic(&format!("ip link set {cable} master {bridge} up"));
             run_or_panic(&format!("ip -n {space} link set eth0 up"));
             run_or_panic(&format!("ip -n {space} link set lo up"));
-            this.renumber(machine, 10 + machine);
+            this.reassign_addresses(machine, 10 + machine);
         }
 
         this
@@ -98,7 +98,7 @@ impl Bridge {
     }
 
     /// Replaces a machine's addresses with those of host number `host`.
-    pub fn renumber(&self, machine: usize, host: usize) {
+    pub fn reassign_addresses(&self, machine: usize, host: usize) {
         let ip = format!("ip -n {}", self.namespace(machine));
         run_or_panic(&format!("{ip} addr flush dev eth0 scope global"));
         self.add_addresses(&ip, "eth0", host);

@@ -76,7 +76,7 @@ impl<'a> ChainUsers<'a> {
     }
 
     /// Submits a transaction and waits until it is final. Returns the height of its block.
-    pub fn act(&self) -> u64 {
+    pub fn submit_and_await_finality(&self) -> u64 {
         let done = self
             .runtime
             .block_on(

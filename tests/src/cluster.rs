@@ -75,15 +75,15 @@ impl Cluster {
             options.extend(["--pgs", "64"]);
         }
 
-        Self::up_exactly(environment, &options)
+        Self::up_without_defaults(environment, &options)
     }
 
     /// Like `up_with_env`, but adds no default options.
-    pub fn up_exactly(environment: &[(&str, &str)], options: &[&str]) -> Self {
+    pub fn up_without_defaults(environment: &[(&str, &str)], options: &[&str]) -> Self {
         Self::up_with_binary(&binary(), environment, options)
     }
 
-    /// Like `up_exactly`, with another `wmall`. A node that is restarted runs the binary under test.
+    /// Like `up_without_defaults`, with another `wmall`. A node that is restarted runs the binary under test.
     pub fn up_with_binary(program: &Path, environment: &[(&str, &str)], options: &[&str]) -> Self {
         let cluster = Self {
             dir: tempfile::tempdir().unwrap(),
@@ -151,14 +151,18 @@ impl Cluster {
         self.devnet_dir().join("client.toml").display().to_string()
     }
 
-    pub(super) fn args<'a>(&'a self, config: &'a str, args: &[&'a str]) -> Vec<&'a str> {
+    pub(super) fn args_with_config<'a>(
+        &'a self,
+        config: &'a str,
+        args: &[&'a str],
+    ) -> Vec<&'a str> {
         [&["--config", config, "-q"], args].concat()
     }
 
     /// Runs a command against the cluster and returns its stdout.
     pub fn run(&self, args: &[&str]) -> String {
         let config = self.signer_config(args);
-        let output = wmall(&self.args(&config, args));
+        let output = wmall(&self.args_with_config(&config, args));
         let [stdout, stderr] =
             [&output.stdout, &output.stderr].map(|out| String::from_utf8_lossy(out));
         assert!(
@@ -172,7 +176,7 @@ impl Cluster {
     /// one.
     pub fn wait_gone(&self, cid: &str) {
         wait_until("the file is gone", Duration::from_secs(60), || {
-            let got = wmall(&self.args(&self.config(), &["get", cid, "-O", "-"]));
+            let got = wmall(&self.args_with_config(&self.config(), &["get", cid, "-O", "-"]));
             String::from_utf8_lossy(&got.stderr).contains("error[not_found]")
         });
     }
@@ -189,7 +193,7 @@ impl Cluster {
     /// Like `json`, but ignores the exit code, which may signal a finding. Returns null if there is no JSON.
     pub fn json_any(&self, args: &[&str]) -> Value {
         let config = self.config();
-        let output = wmall(&self.args(&config, &[&["-o", "json"], args].concat()));
+        let output = wmall(&self.args_with_config(&config, &[&["-o", "json"], args].concat()));
         let answer = serde_json::from_slice(&output.stdout).unwrap_or(Value::Null);
         if !answer.is_null() {
             schemas::check(args, &answer);
@@ -200,7 +204,7 @@ impl Cluster {
     /// Runs a command that must fail.
     pub fn fails(&self, args: &[&str]) -> FailedCommand {
         let config = self.signer_config(args);
-        let failed = wmall_fails(&self.args(&config, args));
+        let failed = wmall_fails(&self.args_with_config(&config, args));
 
         // After a timeout, the error message has the id of a transaction that may still execute.
         // Have the observer check that it does not stay pending forever.
@@ -221,7 +225,7 @@ impl Cluster {
     pub fn at_a_terminal(&self, args: &[&str], answer: &str) -> (i32, String) {
         let config = self.signer_config(args);
         let line: Vec<String> = self
-            .args(&config, args)
+            .args_with_config(&config, args)
             .iter()
             .map(|arg| format!("'{arg}'"))
             .collect();
@@ -254,7 +258,9 @@ impl Cluster {
     pub fn spawn(&self, args: &[&str]) -> std::process::Child {
         let config = self.signer_config(args);
         let mut command = Command::new(binary());
-        command.args(self.args(&config, args)).stdin(Stdio::null());
+        command
+            .args(self.args_with_config(&config, args))
+            .stdin(Stdio::null());
         command
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -337,7 +343,7 @@ impl Cluster {
 
     /// Asserts that each file reads back unchanged, and that `verify --deep` finds every piece intact on the
     /// disk that its replica set specifies.
-    pub fn assert_deep(&self, files: &Files) {
+    pub fn assert_files_pass_deep_verify(&self, files: &Files) {
         for (cid, content) in files {
             self.assert_content(cid, content);
             let deep = self.json(&["verify", cid, "--deep"]);
@@ -466,7 +472,7 @@ impl Cluster {
     }
 
     /// Returns how many calls of one kind all nodes have served successfully.
-    pub fn calls(&self, kind: &str) -> u64 {
+    pub fn successful_call_count(&self, kind: &str) -> u64 {
         let name = format!("wmall_calls_total{{call=\"{kind}\",outcome=\"ok\"}}");
         self.nodes()
             .iter()

@@ -9,9 +9,9 @@ use crate::batch_load::BatchLoad;
 use crate::{Cluster, bytes, wmall};
 
 /// Number of object names. Small, so that each is overwritten many times.
-const NAMES: u64 = 12;
+const OBJECT_NAME_COUNT: u64 = 12;
 /// Number of concurrent commands.
-const PARALLEL: u64 = 6;
+const CONCURRENT_COMMANDS: u64 = 6;
 
 /// The values that an object may have: a content seed, or `None` if absent. There are several after
 /// an interrupted command.
@@ -21,7 +21,7 @@ type PossibleValues = Vec<Option<u64>>;
 struct Rng(u64);
 
 impl Rng {
-    fn roll(&mut self, sides: u64) -> u64 {
+    fn next_below(&mut self, sides: u64) -> u64 {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -32,7 +32,7 @@ impl Rng {
 
 /// Counts of the puts and removals in a run.
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct OutcomeCounts {
     /// Commands that were acknowledged.
     pub acknowledged: u64,
     /// Commands that were interrupted, with an unknown outcome.
@@ -55,12 +55,12 @@ struct RunningCommand {
     child: Child,
 }
 
-fn content(seed: u64) -> Vec<u8> {
+fn content_for_seed(seed: u64) -> Vec<u8> {
     bytes(seed + 1, 50_000 + (seed as usize * 131_071) % 4_000_000)
 }
 
 /// Runs at least `rounds` kill cycles and checks all invariants.
-pub fn run(rounds: u64, seed: u64) -> Tally {
+pub fn run(rounds: u64, seed: u64) -> OutcomeCounts {
     let options = [
         "--disk-bytes",
         "512M",
@@ -73,9 +73,10 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
     cluster.run(&["bucket", "create", "small"]);
 
-    let mut model: BTreeMap<u64, PossibleValues> = (0..NAMES).map(|n| (n, vec![None])).collect();
+    let mut model: BTreeMap<u64, PossibleValues> =
+        (0..OBJECT_NAME_COUNT).map(|n| (n, vec![None])).collect();
     let mut rng = Rng(seed);
-    let mut tally = Tally::default();
+    let mut tally = OutcomeCounts::default();
     // A busy machine writes less per round, so it may need extra rounds before a segment is compacted.
     let is_compacted = || {
         cluster
@@ -87,7 +88,7 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     for round in (0..3 * rounds).take_while(|round| *round < rounds || !is_compacted()) {
         let running = start_commands(&cluster, &mut rng, round, &model);
         let batches = BatchLoad::start(&cluster, "small", round);
-        std::thread::sleep(Duration::from_millis(rng.roll(900)));
+        std::thread::sleep(Duration::from_millis(rng.next_below(900)));
 
         cluster
             .nodes()
@@ -122,7 +123,7 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
         });
         tally.batched += batches.check();
         for (name, possible) in &mut model {
-            *possible = vec![observe(&cluster, *name, possible)];
+            *possible = vec![read_and_check_object(&cluster, *name, possible)];
         }
     }
 
@@ -130,21 +131,21 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     tally
 }
 
-/// Starts `PARALLEL` random puts, gets and removals.
+/// Starts `CONCURRENT_COMMANDS` random puts, gets and removals.
 fn start_commands(
     cluster: &Cluster,
     rng: &mut Rng,
     round: u64,
     model: &BTreeMap<u64, PossibleValues>,
 ) -> Vec<RunningCommand> {
-    let first = rng.roll(NAMES);
+    let first = rng.next_below(OBJECT_NAME_COUNT);
     let mut running = Vec::new();
-    for i in 0..PARALLEL {
+    for i in 0..CONCURRENT_COMMANDS {
         // Use distinct names, so that each command's effect can be identified.
-        let name = (first + i) % NAMES;
+        let name = (first + i) % OBJECT_NAME_COUNT;
         let object = format!("b/{name}");
         let exists = model[&name] != [None];
-        let operation = match rng.roll(6) {
+        let operation = match rng.next_below(6) {
             0 | 1 if exists => Operation::Remove,
             2 if exists => Operation::Get(cluster.path(&format!("got-{round}-{i}"))),
             _ => Operation::Put(round * 100 + i),
@@ -152,7 +153,7 @@ fn start_commands(
 
         let child = match &operation {
             Operation::Put(seed) => {
-                let file = cluster.write(&format!("in-{i}"), &content(*seed));
+                let file = cluster.write(&format!("in-{i}"), &content_for_seed(*seed));
                 cluster.spawn(&[
                     "--timeout",
                     "2s",
@@ -181,7 +182,7 @@ fn record_outcome(
     possible: &mut PossibleValues,
     operation: &Operation,
     output: &Output,
-    tally: &mut Tally,
+    tally: &mut OutcomeCounts,
 ) {
     let after = match operation {
         Operation::Put(seed) => Some(*seed),
@@ -226,14 +227,14 @@ fn check_get(output: &Output, out: &str, possible: &PossibleValues) {
         possible
             .iter()
             .flatten()
-            .any(|seed| content(*seed) == found),
+            .any(|seed| content_for_seed(*seed) == found),
         "wrong bytes: none of {possible:?}"
     );
     std::fs::remove_file(out).unwrap();
 }
 
 /// Reads an object's current value, and asserts that it is one of the possible ones.
-fn observe(cluster: &Cluster, name: u64, possible: &PossibleValues) -> Option<u64> {
+fn read_and_check_object(cluster: &Cluster, name: u64, possible: &PossibleValues) -> Option<u64> {
     let config = cluster.config();
     let out = cluster.path("observed");
     let output = wmall(&[
@@ -257,7 +258,7 @@ fn observe(cluster: &Cluster, name: u64, possible: &PossibleValues) -> Option<u6
     }
 
     let found = std::fs::read(&out).unwrap();
-    let is = |seed: &&Option<u64>| seed.is_some_and(|s| content(s) == found);
+    let is = |seed: &&Option<u64>| seed.is_some_and(|s| content_for_seed(s) == found);
     *possible
         .iter()
         .find(is)

@@ -10,7 +10,7 @@ use crate::{Cluster, binary};
 pub const NO_OFFSET: &str = "+0";
 
 /// Finds libfaketime, which Debian installs in the architecture-specific library directory.
-fn library() -> Option<PathBuf> {
+fn find_libfaketime() -> Option<PathBuf> {
     let dirs = std::fs::read_dir("/usr/lib").ok()?.flatten();
     dirs.map(|dir| dir.path().join("faketime/libfaketimeMT.so.1"))
         .find(|path| path.exists())
@@ -19,7 +19,7 @@ fn library() -> Option<PathBuf> {
 /// Returns whether libfaketime is installed; `make test-tools` installs it if permitted. If not, prints a
 /// notice and the calling test skips itself. Panics instead when running as root.
 pub fn is_installed() -> bool {
-    let installed = library().is_some();
+    let installed = find_libfaketime().is_some();
     assert!(
         installed || !rustix::process::geteuid().is_root(),
         "no libfaketime; `make test-tools` installs it"
@@ -35,7 +35,7 @@ pub fn is_installed() -> bool {
 fn command(args: &[&str]) -> Command {
     let mut command = Command::new(binary());
     command.args(args).stdin(Stdio::null());
-    command.env("LD_PRELOAD", library().expect("libfaketime"));
+    command.env("LD_PRELOAD", find_libfaketime().expect("libfaketime"));
 
     // Fake only the wall clock, not timers or file timestamps.
     command
@@ -47,7 +47,7 @@ fn command(args: &[&str]) -> Command {
 }
 
 /// Runs `wmall` to completion with a clock offset such as `-150m`.
-pub fn wmall_at(offset: &str, args: &[&str]) -> Output {
+pub fn wmall_with_clock_offset(offset: &str, args: &[&str]) -> Output {
     command(args)
         .env("FAKETIME", offset)
         .output()
@@ -75,10 +75,10 @@ impl<'a> Clocks<'a> {
             &format!("clock-{node}.new"),
             format!("{offset}\n").as_bytes(),
         );
-        std::fs::rename(new, self.file(node)).unwrap();
+        std::fs::rename(new, self.offset_file_path(node)).unwrap();
     }
 
-    fn file(&self, node: &str) -> String {
+    fn offset_file_path(&self, node: &str) -> String {
         self.0.path(&format!("clock-{node}"))
     }
 
@@ -93,7 +93,7 @@ impl<'a> Clocks<'a> {
         let net = self.0.devnet_dir().display().to_string();
         let mut starting = command(&["devnet", "start", node, "--dir", &net]);
         let output = starting
-            .env("FAKETIME_TIMESTAMP_FILE", self.file(node))
+            .env("FAKETIME_TIMESTAMP_FILE", self.offset_file_path(node))
             .output()
             .unwrap();
 

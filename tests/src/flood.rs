@@ -16,9 +16,9 @@ use wmall_transport::{Endpoint, Identity, Target};
 use crate::bytes;
 
 /// Datagrams per second, across all ports.
-pub const RATE: u64 = 10_000;
+pub const DATAGRAMS_PER_SECOND: u64 = 10_000;
 /// Datagrams sent between pauses.
-const BURST: u64 = 100;
+const DATAGRAMS_PER_BURST: u64 = 100;
 /// Number of TCP connections held open.
 const HELD_CONNECTIONS: usize = 200;
 
@@ -75,7 +75,7 @@ fn send_datagrams(ports: &[SocketAddr], stop: &AtomicBool, sent: &AtomicU64) {
 
     let mut n = 0u64;
     while !stop.load(Ordering::Relaxed) {
-        for _ in 0..BURST {
+        for _ in 0..DATAGRAMS_PER_BURST {
             n += 1;
             let datagram = malformed_datagram(n);
             let to = ports[n as usize % ports.len()];
@@ -83,7 +83,9 @@ fn send_datagrams(ports: &[SocketAddr], stop: &AtomicBool, sent: &AtomicU64) {
             let result = sockets[n as usize % sockets.len()].send_to(&datagram, to);
             sent.fetch_add(u64::from(result.is_ok()), Ordering::Relaxed);
         }
-        std::thread::sleep(Duration::from_micros(1_000_000 * BURST / RATE));
+        std::thread::sleep(Duration::from_micros(
+            1_000_000 * DATAGRAMS_PER_BURST / DATAGRAMS_PER_SECOND,
+        ));
     }
 }
 

@@ -48,7 +48,10 @@ pub struct Operation {
 }
 
 /// Applies a request to a model register. Returns the response and the new value.
-fn step(state: Option<u64>, request: RegisterRequest) -> (RegisterResponse, Option<u64>) {
+fn apply_to_register(
+    state: Option<u64>,
+    request: RegisterRequest,
+) -> (RegisterResponse, Option<u64>) {
     match request {
         RegisterRequest::Put(value) => (RegisterResponse::Done, Some(value)),
         RegisterRequest::PutIfAbsent(value) if state.is_none() => {
@@ -99,7 +102,7 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
             .filter(open)
             .take_while(|&i| all[i].from <= limit)
         {
-            let (response, next) = step(state, all[i].request);
+            let (response, next) = apply_to_register(state, all[i].request);
             if response == all[i].response || unanswered(&i) {
                 let mut next_done = done.clone();
                 next_done[i / 64] |= 1 << (i % 64);
@@ -203,7 +206,7 @@ mod tests {
                 2 => RegisterRequest::PutIfAbsent(i),
                 _ => RegisterRequest::Remove,
             };
-            let (response, next) = step(state, request);
+            let (response, next) = apply_to_register(state, request);
             state = next;
             operations.push(op(
                 request,

@@ -46,7 +46,7 @@ impl HeldResources {
     }
 
     /// Returns the number of calls that got a response, and how many of those responses were `busy`.
-    pub fn answered(&self) -> (u64, u64) {
+    pub fn response_and_busy_counts(&self) -> (u64, u64) {
         let [all, busy] = &*self.answered;
         (all.load(Ordering::Relaxed), busy.load(Ordering::Relaxed))
     }
@@ -95,7 +95,7 @@ impl HostileUser {
     }
 
     /// Opens up to `streams` streams, announces an 8 MiB header on each, and sends only its first bytes.
-    pub async fn claim_headers(&self, target: &Target, streams: usize) -> HeldResources {
+    pub async fn send_unfinished_headers(&self, target: &Target, streams: usize) -> HeldResources {
         let endpoint = self.endpoint();
         let mut held = HeldResources::of(Vec::new());
         if let Ok(connection) = endpoint.connection(target).await {
@@ -121,7 +121,7 @@ impl HostileUser {
         pool: PoolId,
         chunks: u64,
     ) -> HeldResources {
-        self.announce(topology, pool, chunks, DataRequest::Put)
+        self.start_puts_without_data(topology, pool, chunks, DataRequest::Put)
             .await
     }
 
@@ -141,10 +141,11 @@ impl HostileUser {
                 MAX_DATA_ITEMS
             ])
         };
-        self.announce(topology, pool, batches, batch).await
+        self.start_puts_without_data(topology, pool, batches, batch)
+            .await
     }
 
-    async fn announce(
+    async fn start_puts_without_data(
         &self,
         topology: &Topology,
         pool: PoolId,

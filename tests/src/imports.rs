@@ -145,7 +145,7 @@ fn referenced_paths(module: &str, text: &str, modules: &BTreeSet<String>) -> Ref
         all.extend(
             expand_use_tree(&tree)
                 .into_iter()
-                .filter_map(|p| Some((is_reexport, absolute(module, &p, modules)?))),
+                .filter_map(|p| Some((is_reexport, resolve_to_crate_path(module, &p, modules)?))),
         );
     }
 
@@ -153,12 +153,16 @@ fn referenced_paths(module: &str, text: &str, modules: &BTreeSet<String>) -> Ref
     let inline = rest
         .split(is_separator)
         .filter(|p| p.starts_with("crate::") || p.starts_with("super::"));
-    all.extend(inline.filter_map(|p| Some((false, absolute(module, p, modules)?))));
+    all.extend(inline.filter_map(|p| Some((false, resolve_to_crate_path(module, p, modules)?))));
     all
 }
 
 /// Resolves a path relative to the crate root. Returns `None` for a path outside the crate.
-fn absolute(module: &str, path: &str, modules: &BTreeSet<String>) -> Option<Vec<String>> {
+fn resolve_to_crate_path(
+    module: &str,
+    path: &str,
+    modules: &BTreeSet<String>,
+) -> Option<Vec<String>> {
     let mut at: Vec<String> = module
         .split("::")
         .filter(|m| !m.is_empty())

@@ -15,7 +15,7 @@ use crate::bridge::Bridge;
 use crate::{binary, role_of, wait_until, wmall};
 
 /// Number of metadata nodes.
-pub const MEMBERS: usize = 3;
+pub const METADATA_NODE_COUNT: usize = 3;
 const DATA_NODES: usize = 3;
 
 /// The cluster. Its processes and network are removed on drop.
@@ -41,12 +41,12 @@ impl NamespacedCluster {
     /// Creates the network and the cluster, starts all nodes, and creates a `3x` pool.
     pub fn up() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let bridge = Bridge::up(MEMBERS);
+        let bridge = Bridge::up(METADATA_NODE_COUNT);
         let mut cluster = Self {
             dir,
             bridge,
             nodes: Vec::new(),
-            last_id: MEMBERS as u64,
+            last_id: METADATA_NODE_COUNT as u64,
         };
 
         cluster.make_nodes();
@@ -75,7 +75,7 @@ impl NamespacedCluster {
         let mut args: Vec<String> = ["cluster", "init", "--dir", &net, "--disk-bytes", "1G"]
             .map(String::from)
             .into();
-        for i in 1..=MEMBERS {
+        for i in 1..=METADATA_NODE_COUNT {
             args.extend([
                 "--metadata".into(),
                 format!("metadata-{i}={}:7400", self.bridge.v4(10 + i)),
@@ -260,12 +260,12 @@ impl NamespacedCluster {
     }
 
     /// Partitions a metadata node.
-    pub fn cut(&self, name: &str, cut: Partition) {
+    pub fn partition_node(&self, name: &str, cut: Partition) {
         let own = member_number(name).unwrap();
         match cut {
             Partition::Alone => self.bridge.unplug(own),
             Partition::FromMembers => {
-                for other in (1..=MEMBERS).filter(|i| *i != own) {
+                for other in (1..=METADATA_NODE_COUNT).filter(|i| *i != own) {
                     self.bridge.block(own, other);
                     self.bridge.block(other, own);
                 }

@@ -17,10 +17,10 @@ use wmall_proto::Address;
 
 use crate::fixture::{V0_3_0, cached_release};
 
-const INTERVAL: Duration = Duration::from_secs(2);
-const CALL_LIMIT: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a transaction may stay pending at the end, while a quorum runs.
-const PENDING_LIMIT: Duration = Duration::from_secs(90);
+const PENDING_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The read-only commands that are run with the last release's binary.
 const READ_COMMANDS: [&str; 5] = [
@@ -40,7 +40,7 @@ const UNAVAILABLE_CODES: [&str; 6] = [
     "unconfirmed",
 ];
 
-enum Request {
+enum ObserverCommand {
     Node(Address),
     Transaction(Hex),
     /// Sets whether forks are tolerated. The observer drops the `Sender` once it has applied the
@@ -50,7 +50,7 @@ enum Request {
 
 /// The handle of an observer's thread.
 pub struct Observer {
-    requests: mpsc::Sender<Request>,
+    requests: mpsc::Sender<ObserverCommand>,
     thread: JoinHandle<Findings>,
 }
 
@@ -88,10 +88,10 @@ impl Observer {
         let thread = std::thread::spawn(move || {
             let runtime = runtime();
             loop {
-                match received.recv_timeout(INTERVAL) {
-                    Ok(Request::Node(address)) => findings.followers.push(address),
-                    Ok(Request::Transaction(id)) => _ = findings.transactions.insert(id),
-                    Ok(Request::ForksAllowed(allowed, _applied)) => {
+                match received.recv_timeout(CHECK_INTERVAL) {
+                    Ok(ObserverCommand::Node(address)) => findings.followers.push(address),
+                    Ok(ObserverCommand::Transaction(id)) => _ = findings.transactions.insert(id),
+                    Ok(ObserverCommand::ForksAllowed(allowed, _applied)) => {
                         findings.are_forks_allowed = allowed
                     }
                     Err(RecvTimeoutError::Timeout) => runtime.block_on(findings.verify_proofs()),
@@ -104,12 +104,14 @@ impl Observer {
 
     /// Also watches a node that the configuration does not list.
     pub fn watch_node(&self, address: Address) {
-        self.requests.send(Request::Node(address)).unwrap();
+        self.requests.send(ObserverCommand::Node(address)).unwrap();
     }
 
     /// Requires that no node reports this transaction as pending forever.
     pub fn watch_transaction(&self, id: Hex) {
-        self.requests.send(Request::Transaction(id)).unwrap();
+        self.requests
+            .send(ObserverCommand::Transaction(id))
+            .unwrap();
     }
 
     /// Sets whether nodes may have different blocks at the same height. While that is allowed, the
@@ -117,7 +119,7 @@ impl Observer {
     pub fn allow_forks(&self, allowed: bool) {
         let (applied, waiting) = mpsc::channel();
         self.requests
-            .send(Request::ForksAllowed(allowed, applied))
+            .send(ObserverCommand::ForksAllowed(allowed, applied))
             .unwrap();
         let _ = waiting.recv();
     }
@@ -130,9 +132,9 @@ impl Observer {
         // The test may have an async runtime on this thread.
         let check = move || {
             runtime().block_on(async {
-                findings.await_pending().await;
+                findings.wait_for_watched_transactions().await;
                 findings.verify_proofs().await;
-                findings.audit().await;
+                findings.check_invariants_and_old_client().await;
             });
             findings
         };
@@ -151,14 +153,14 @@ fn runtime() -> tokio::runtime::Runtime {
 async fn call_if_available<T>(
     call: impl Future<Output = Result<T, ChainError>>,
 ) -> Result<Option<T>, ChainError> {
-    match tokio::time::timeout(CALL_LIMIT, call).await {
+    match tokio::time::timeout(CALL_TIMEOUT, call).await {
         Ok(Err(why @ ChainError::NotProven(_))) if !why.is_unconfirmed() => Err(why),
         result => Ok(result.ok().and_then(Result::ok)),
     }
 }
 
 impl Findings {
-    async fn nodes(&self) -> Vec<Node> {
+    async fn responding_nodes(&self) -> Vec<Node> {
         let Some(config) = ClientConfig::load(&self.config)
             .ok()
             .and_then(|config| config.chain)
@@ -172,7 +174,7 @@ impl Findings {
                 validators: vec![address.clone()],
                 ..config.clone()
             };
-            let Ok(client) = ChainClient::new(&alone, CALL_LIMIT) else {
+            let Ok(client) = ChainClient::new(&alone, CALL_TIMEOUT) else {
                 continue;
             };
             let status = call_if_available(async { client.statuses().await.remove(0).1 }).await;
@@ -191,7 +193,7 @@ impl Findings {
             client,
             config,
             status,
-        } in self.nodes().await
+        } in self.responding_nodes().await
         {
             let name = &status.name;
             let height = status.final_height;
@@ -220,7 +222,7 @@ impl Findings {
 
             // Use a new client. The test may just have restored this node to an earlier epoch,
             // which the client above would reject after seeing a later one.
-            if let Ok(client) = ChainClient::new(&config, CALL_LIMIT)
+            if let Ok(client) = ChainClient::new(&config, CALL_TIMEOUT)
                 && let Err(why) = call_if_available(client.holdings(&wmall_ledger::council())).await
             {
                 self.violations
@@ -231,10 +233,10 @@ impl Findings {
 
     /// Waits until no node reports a watched transaction as pending. Returns early without a
     /// quorum, because the transaction then stays pending.
-    async fn await_pending(&mut self) {
-        let deadline = Instant::now() + PENDING_LIMIT;
+    async fn wait_for_watched_transactions(&mut self) {
+        let deadline = Instant::now() + PENDING_TRANSACTION_TIMEOUT;
         while !self.transactions.is_empty() {
-            let nodes = self.nodes().await;
+            let nodes = self.responding_nodes().await;
             let mut pending = Vec::new();
             for Node { client, status, .. } in &nodes {
                 let Ok(rpc) = client.any().await else {
@@ -269,8 +271,8 @@ impl Findings {
 
     /// Asks each node to check the invariants of the chain's modules. If the previous release's
     /// binary has been built, also checks that it can still read the chain.
-    async fn audit(&mut self) {
-        let nodes = self.nodes().await;
+    async fn check_invariants_and_old_client(&mut self) {
+        let nodes = self.responding_nodes().await;
         for Node { client, status, .. } in &nodes {
             if let Ok(Some(Some(broken))) = call_if_available(client.broken_invariant()).await {
                 self.violations

@@ -31,7 +31,7 @@ impl Cluster {
 
     /// Returns the configuration of the party whose `--key` is among `args`, or else the operator's.
     pub fn signer_config(&self, args: &[&str]) -> String {
-        static ADDING: Mutex<()> = Mutex::new(());
+        static ADD_PARTY_LOCK: Mutex<()> = Mutex::new(());
 
         let parties = self.devnet_dir().join("parties");
         let file = args
@@ -47,7 +47,7 @@ impl Cluster {
 
         let name = format!("{:.24}", key.account().address());
         let config = parties.join(&name).join("client.toml");
-        let _guard = ADDING.lock().unwrap();
+        let _guard = ADD_PARTY_LOCK.lock().unwrap();
         if !config.exists() {
             let is_staff = ["till", "finance", "arbiter", "operator"]
                 .iter()

@@ -39,21 +39,21 @@ pub struct LoopDisk {
 impl LoopDisk {
     /// Creates a file system of `mib` MiB.
     pub fn new(mib: u64) -> Self {
-        Self::make(mib, None, "extent")
+        Self::create_and_mount(mib, None, "extent")
     }
 
     /// Creates a thin-provisioned file system of `mib` MiB, backed by only `backing_mib` MiB.
     /// Writeback beyond that fails.
     pub fn thin_provisioned(mib: u64, backing_mib: u64) -> Self {
-        Self::make(mib, Some(backing_mib), "extent")
+        Self::create_and_mount(mib, Some(backing_mib), "extent")
     }
 
     /// Like [`Self::new`], but `fallocate` fails with "not supported".
     pub fn without_fallocate(mib: u64) -> Self {
-        Self::make(mib, None, "^extent,^64bit")
+        Self::create_and_mount(mib, None, "^extent,^64bit")
     }
 
-    fn make(mib: u64, really: Option<u64>, features: &str) -> Self {
+    fn create_and_mount(mib: u64, really: Option<u64>, features: &str) -> Self {
         let disk = Self {
             dir: tempfile::tempdir().unwrap(),
             is_thin: really.is_some(),
@@ -168,13 +168,13 @@ impl Drop for LoopDisk {
 /// Issues `FS_IOC_SHUTDOWN` without flushing the file system's journal, which mimics a power cut.
 #[allow(unsafe_code)] // A single ioctl that reads one number and writes none of our memory.
 fn shut_down_file_system(path: &Path) {
-    const OPCODE: rustix::ioctl::Opcode = rustix::ioctl::opcode::read::<u32>(b'X', 125);
+    const FS_IOC_SHUTDOWN: rustix::ioctl::Opcode = rustix::ioctl::opcode::read::<u32>(b'X', 125);
     const NO_LOG_FLUSH: u32 = 2;
 
     let file = File::open(path).unwrap();
     // SAFETY: the kernel reads the `u32` that the setter points to, and writes nothing.
     let down = unsafe {
-        let setter = rustix::ioctl::Setter::<OPCODE, u32>::new(NO_LOG_FLUSH);
+        let setter = rustix::ioctl::Setter::<FS_IOC_SHUTDOWN, u32>::new(NO_LOG_FLUSH);
         rustix::ioctl::ioctl(&file, setter)
     };
     down.unwrap();

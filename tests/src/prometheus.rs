@@ -137,7 +137,7 @@ impl Prometheus {
     /// Returns the names of the firing alerts, and the `code` labels of those based on health findings.
     pub fn firing(&self) -> BTreeSet<String> {
         let alerts = self.get("/api/v1/alerts")["alerts"].clone();
-        names_of(
+        alert_names_and_codes(
             alerts
                 .as_array()
                 .into_iter()
@@ -152,7 +152,7 @@ impl Prometheus {
         let path = "/api/v2/alerts?active=true&inhibited=false&silenced=false&receiver=morning%7Cpager%7Cdead-man";
         let body = http_get(&self.alertmanager, path).unwrap_or_default();
         let alerts: Value = serde_json::from_str(&body).unwrap_or_default();
-        names_of(alerts.as_array().into_iter().flatten())
+        alert_names_and_codes(alerts.as_array().into_iter().flatten())
     }
 
     /// Waits until Alertmanager would send the alert `name` or, if `is_told` is false, would no
@@ -164,7 +164,7 @@ impl Prometheus {
     }
 }
 
-fn names_of<'a>(alerts: impl Iterator<Item = &'a Value>) -> BTreeSet<String> {
+fn alert_names_and_codes<'a>(alerts: impl Iterator<Item = &'a Value>) -> BTreeSet<String> {
     let names = alerts.flat_map(|alert| {
         let labels = &alert["labels"];
         [&labels["alertname"], &labels["code"]]

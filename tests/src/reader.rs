@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::http_get_raw;
 
 /// Time limit for loading a page.
-const LIMIT: Duration = Duration::from_secs(60);
+const PAGE_LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A dashboard visitor, signed in or anonymous.
 pub struct DashboardClient {
@@ -50,7 +50,7 @@ impl DashboardClient {
     /// Requests `path` and returns the HTTP status and the raw response.
     pub fn get(&self, path: &str) -> (u16, String) {
         let cookie = format!("Cookie: {}\r\n", self.cookie);
-        let text = http_get_raw(&self.address, path, &cookie, LIMIT).unwrap();
+        let text = http_get_raw(&self.address, path, &cookie, PAGE_LOAD_TIMEOUT).unwrap();
         (text.split(' ').nth(1).unwrap().parse().unwrap(), text)
     }
 

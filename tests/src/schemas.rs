@@ -7,13 +7,14 @@ use boon::{Compiler, SchemaIndex, Schemas};
 use serde_json::{Map, Value, json};
 
 /// Resource name of the document in the schema compiler. No file is read under this name.
-const NAME: &str = "schemas.json";
+const SCHEMA_RESOURCE_NAME: &str = "schemas.json";
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
     let text = std::fs::read_to_string(crate::repository().join("docs/schemas.json")).unwrap();
     serde_json::from_str(&text).unwrap()
 });
-static COMPILED: Mutex<BTreeMap<&str, (Schemas, SchemaIndex)>> = Mutex::new(BTreeMap::new());
+static COMPILED_SCHEMAS_BY_COMMAND: Mutex<BTreeMap<&str, (Schemas, SchemaIndex)>> =
+    Mutex::new(BTreeMap::new());
 
 /// Compiles one command's schema with the definitions that it uses. Compiling the whole document
 /// would take seconds in each test.
@@ -38,8 +39,12 @@ fn compile(command: &str) -> (Schemas, SchemaIndex) {
     let mut compiler = Compiler::new();
     let mut schemas = Schemas::new();
     let document = json!({ "$schema": DOCUMENT["$schema"], "allOf": [schema], "$defs": used });
-    compiler.add_resource(NAME, document).unwrap();
-    let index = compiler.compile(NAME, &mut schemas).unwrap();
+    compiler
+        .add_resource(SCHEMA_RESOURCE_NAME, document)
+        .unwrap();
+    let index = compiler
+        .compile(SCHEMA_RESOURCE_NAME, &mut schemas)
+        .unwrap();
     (schemas, index)
 }
 
@@ -53,7 +58,9 @@ pub fn check(args: &[&str], output: &Value) {
         .max_by_key(|command| command.split(' ').count());
     let command = longest.unwrap_or_else(|| panic!("docs/schemas.json says nothing of {line}"));
 
-    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut compiled = COMPILED_SCHEMAS_BY_COMMAND
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
     let (schemas, index) = compiled.entry(command).or_insert_with(|| compile(command));
     if let Err(error) = schemas.validate(output, *index) {
         panic!("docs/schemas.json has another answer of {line}: {error:#}");

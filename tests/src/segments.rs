@@ -6,9 +6,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 /// The record kinds that this reader handles.
-const PIECE: u8 = 1;
-const COPY: u8 = 4;
-const TOMBSTONE: u8 = 3;
+const PIECE_RECORD_KIND: u8 = 1;
+const COPY_RECORD_KIND: u8 = 4;
+const TOMBSTONE_RECORD_KIND: u8 = 3;
 /// Size in bytes of a segment header, and of the record header that precedes a record's metadata.
 const SEGMENT_HEADER: usize = 64;
 const RECORD_HEADER: usize = 32;
@@ -87,7 +87,7 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
             };
             let position = (number, at as u64);
             match kind {
-                PIECE | COPY => {
+                PIECE_RECORD_KIND | COPY_RECORD_KIND => {
                     let piece = Piece {
                         slot: fields[34],
                         length: payload as u64,
@@ -96,7 +96,7 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
                     };
                     pieces.insert(key(), (position, piece));
                 }
-                TOMBSTONE => {
+                TOMBSTONE_RECORD_KIND => {
                     let word = |i: usize| u64::from_le_bytes(fields[i..i + 8].try_into().unwrap());
                     let up_to = (word(34), word(42));
                     let last = tombstones.entry(key()).or_default();

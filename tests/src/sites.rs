@@ -28,7 +28,7 @@ pub struct Sites {
     processes: Mutex<BTreeMap<String, Child>>,
 }
 
-fn in_parallel(sites: &[usize], work: impl Fn(usize) + Sync) {
+fn for_each_site_in_parallel(sites: &[usize], work: impl Fn(usize) + Sync) {
     std::thread::scope(|scope| {
         sites
             .iter()
@@ -56,7 +56,7 @@ impl Sites {
             &format!("cluster init --dir net --disk-bytes 4G {}", nodes.join(" ")),
         );
 
-        in_parallel(&[1, 2, 3], |site| {
+        for_each_site_in_parallel(&[1, 2, 3], |site| {
             for role in ["metadata", "data"] {
                 this.run(
                     site,
@@ -67,7 +67,7 @@ impl Sites {
 
         for site in 1..=3 {
             let config = format!("net/nodes/metadata-{site}/metadata-node.toml");
-            this.append(
+            this.append_to_file(
                 &config,
                 &format!("[dashboard]\nlisten = '127.0.0.1:808{site}'\n"),
             );
@@ -76,7 +76,7 @@ impl Sites {
         }
 
         wait_until("a pool is created", LIMIT, || {
-            this.attempt(1, "pool create 3x --scheme 3x --pgs 32")
+            this.try_run(1, "pool create 3x --scheme 3x --pgs 32")
                 .status
                 .success()
         });
@@ -108,14 +108,14 @@ impl Sites {
     }
 
     /// Runs a command at a site.
-    pub fn attempt(&self, site: usize, arguments: &str) -> Output {
+    pub fn try_run(&self, site: usize, arguments: &str) -> Output {
         at(site, || self.command(arguments).output().unwrap())
     }
 
     /// Runs a command that must succeed, and returns its output.
     #[track_caller]
     pub fn run(&self, site: usize, arguments: &str) -> String {
-        let output = self.attempt(site, arguments);
+        let output = self.try_run(site, arguments);
         assert!(
             output.status.success(),
             "{arguments}: {}",
@@ -128,7 +128,7 @@ impl Sites {
     pub fn json(&self, site: usize, arguments: &str) -> Value {
         serde_json::from_slice(
             &self
-                .attempt(site, &format!("-q -o json {arguments}"))
+                .try_run(site, &format!("-q -o json {arguments}"))
                 .stdout,
         )
         .unwrap_or_default()
@@ -244,7 +244,7 @@ impl Sites {
             "user init --dir explorer",
         );
         let operator_config = fs::read_to_string(self.path("net/client.toml")).unwrap();
-        self.append(
+        self.append_to_file(
             "explorer/client.toml",
             &operator_config[operator_config.find("\n[chain]").unwrap()..],
         );
@@ -259,7 +259,7 @@ impl Sites {
         "http://127.0.0.1:7800"
     }
 
-    fn append(&self, name: &str, text: &str) {
+    fn append_to_file(&self, name: &str, text: &str) {
         fs::write(
             self.path(name),
             fs::read_to_string(self.path(name)).unwrap_or_default() + text,
@@ -272,16 +272,16 @@ impl Sites {
         fs::create_dir(self.path(&home)).unwrap();
 
         let tls = rcgen::generate_simple_self_signed([ip(site)]).unwrap();
-        self.append("validators.pem", &tls.cert.pem());
-        self.append(&format!("{home}/rpc.pem"), &tls.cert.pem());
-        self.append(&format!("{home}/rpc.key"), &tls.signing_key.serialize_pem());
+        self.append_to_file("validators.pem", &tls.cert.pem());
+        self.append_to_file(&format!("{home}/rpc.pem"), &tls.cert.pem());
+        self.append_to_file(&format!("{home}/rpc.key"), &tls.signing_key.serialize_pem());
 
         let config = format!(
             "name = 'validator-{site}'\nlisten = '0.0.0.0:7600'\ngenesis = '../../../genesis'\n\
              archive = 'store/client.toml'\nfollowers.allow = []\nrpc.listen = '0.0.0.0:8600'\n\
              rpc.access = {{ certificate = 'rpc.pem', key = 'rpc.key', tokens = '../../../tokens' }}\n"
         );
-        self.append(&format!("{home}/validator.toml"), &config);
+        self.append_to_file(&format!("{home}/validator.toml"), &config);
         self.run(
             site,
             &format!("--config {home}/validator.toml validator init"),
@@ -290,7 +290,7 @@ impl Sites {
 
     /// Starts a chain that is archived in the store, with TLS and a token. `payer.key` holds its only asset.
     pub fn start_chain(&self) {
-        self.append("token", &self.run(OFFICE, "chain token tokens shop"));
+        self.append_to_file("token", &self.run(OFFICE, "chain token tokens shop"));
         let payer = self.json(OFFICE, "chain key new payer.key");
         self.run(OFFICE, "chain key new payee.key");
 
@@ -333,7 +333,7 @@ impl Sites {
         self.run(1, &format!("bucket create {bucket} --retain forever"));
         self.run(1, &format!("bucket create {bucket}-short"));
 
-        in_parallel(&SITES, |site| {
+        for_each_site_in_parallel(&SITES, |site| {
             let token = format!(
                 "--role validator --name validator-{site} --scope {bucket}:write --scope {bucket}-short:write"
             );
@@ -347,7 +347,7 @@ impl Sites {
 
         let validators = SITES.map(|site| format!("{}:8600", ip(site)));
         let access = "access = { authorities = '../validators.pem', token = '../token' }";
-        self.append(
+        self.append_to_file(
             "net/client.toml",
             &format!("\n[chain]\ngenesis = '../genesis'\nvalidators = {validators:?}\n{access}\n"),
         );

@@ -26,15 +26,15 @@ pub fn disk<'a>(status: &'a Value, node: &str, name: &str) -> &'a Value {
 
 /// Returns the number of slots assigned to a data node.
 pub fn slots(status: &Value, name: &str) -> u64 {
-    sum(disks(status, name), "slots")
+    sum_disk_field(disks(status, name), "slots")
 }
 
 /// Returns the number of pieces on a data node, as of its last heartbeat.
 pub fn pieces(status: &Value, name: &str) -> u64 {
-    sum(disks(status, name), "pieces")
+    sum_disk_field(disks(status, name), "pieces")
 }
 
-fn sum(disks: &[Value], field: &str) -> u64 {
+fn sum_disk_field(disks: &[Value], field: &str) -> u64 {
     disks
         .iter()
         .map(|d| d[field].as_u64().expect("a number"))

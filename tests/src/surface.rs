@@ -11,9 +11,9 @@ use wmall_client::{ChainClient, ClientConfig};
 
 use crate::{Cluster, http_get, wmall};
 
-type Lines = BTreeSet<String>;
+type InterfaceLines = BTreeSet<String>;
 
-fn stdout(args: &[&str]) -> Option<String> {
+fn stdout_if_successful(args: &[&str]) -> Option<String> {
     let output = wmall(args);
     output
         .status
@@ -23,8 +23,8 @@ fn stdout(args: &[&str]) -> Option<String> {
 
 /// Adds the command at `path` to `lines`, with its options and all its subcommands. The top-level
 /// options in `global` are not repeated for each subcommand.
-fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
-    let Some(help) = stdout(&[path, &["--help"]].concat()) else {
+fn add_command(path: &[&str], global: &InterfaceLines, lines: &mut InterfaceLines) {
+    let Some(help) = stdout_if_successful(&[path, &["--help"]].concat()) else {
         return;
     };
     let name = [&["wmall"], path].concat().join(" ");
@@ -36,7 +36,7 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
         return;
     }
 
-    let mut own = Lines::new();
+    let mut own = InterfaceLines::new();
     let mut subcommands = Vec::new();
     for line in help.lines().skip_while(|line| !line.starts_with("Usage:")) {
         let indent = line.len() - line.trim_start().len();
@@ -79,7 +79,13 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
 /// Adds a line for every field, type and enumerated value that a JSON schema allows. `within` lists
 /// the `$ref` targets that are already being expanded, so that a recursive schema does not loop
 /// forever.
-fn add_schema(document: &Value, schema: &Value, path: &str, within: &[&str], lines: &mut Lines) {
+fn add_schema(
+    document: &Value,
+    schema: &Value,
+    path: &str,
+    within: &[&str],
+    lines: &mut InterfaceLines,
+) {
     if let Some(target) = schema["$ref"]
         .as_str()
         .filter(|target| !within.contains(target))
@@ -125,7 +131,7 @@ fn add_schema(document: &Value, schema: &Value, path: &str, within: &[&str], lin
     }
 }
 
-fn add_rpc(cluster: &Cluster, lines: &mut Lines) {
+fn add_rpc_methods(cluster: &Cluster, lines: &mut InterfaceLines) {
     let Some(config) = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
         .chain
@@ -158,12 +164,12 @@ fn add_rpc(cluster: &Cluster, lines: &mut Lines) {
 }
 
 /// Lists the interface of the binary under test. The cluster must run that binary.
-pub fn surface(cluster: &Cluster) -> Lines {
-    let mut lines = Lines::new();
-    add_command(&[], &Lines::new(), &mut lines);
+pub fn surface(cluster: &Cluster) -> InterfaceLines {
+    let mut lines = InterfaceLines::new();
+    add_command(&[], &InterfaceLines::new(), &mut lines);
 
-    let document: Value =
-        stdout(&["schemas"]).map_or(Value::Null, |text| serde_json::from_str(&text).unwrap());
+    let document: Value = stdout_if_successful(&["schemas"])
+        .map_or(Value::Null, |text| serde_json::from_str(&text).unwrap());
     for (command, schema) in document["properties"].as_object().into_iter().flatten() {
         add_schema(
             &document,
@@ -174,7 +180,7 @@ pub fn surface(cluster: &Cluster) -> Lines {
         );
     }
 
-    add_rpc(cluster, &mut lines);
+    add_rpc_methods(cluster, &mut lines);
 
     for node in cluster.nodes() {
         let metrics = http_get(&cluster.ops(&node), "/metrics").unwrap();
@@ -184,7 +190,8 @@ pub fn surface(cluster: &Cluster) -> Lines {
         lines.extend(types.map(|metric| format!("metric wmall_{metric}")));
 
         let config = cluster.node_config(&node).display().to_string();
-        let shown = stdout(&["--config", &config, "config", "show"]).unwrap_or_default();
+        let shown =
+            stdout_if_successful(&["--config", &config, "config", "show"]).unwrap_or_default();
         let keys = shown
             .lines()
             .skip(1)

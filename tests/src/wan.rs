@@ -54,7 +54,7 @@ impl LinkQuality {
     };
 }
 
-struct Links {
+struct SimulatedLinks {
     quality: LinkQuality,
     /// The pairs of sites that cannot reach each other.
     cut: Vec<[usize; 2]>,
@@ -63,7 +63,7 @@ struct Links {
     sent_bytes: u64,
 }
 
-impl Links {
+impl SimulatedLinks {
     /// Returns when a packet arrives, or `None` if it is dropped.
     fn transmit(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
         let LinkQuality {
@@ -100,7 +100,7 @@ impl Links {
 }
 
 /// The network, which is removed on drop. A process can have one at a time.
-pub struct Wan(Arc<Mutex<Links>>);
+pub struct Wan(Arc<Mutex<SimulatedLinks>>);
 
 /// Returns the IP address of a site.
 pub fn ip(site: usize) -> String {
@@ -131,7 +131,12 @@ pub fn at<T: Send>(site: usize, work: impl FnOnce() -> T + Send) -> T {
 type Packet = (Instant, Vec<u8>);
 
 /// Routes the packets that site `from` sends, until its device is deleted.
-fn receive(from: usize, device: &Iface, links: &Mutex<Links>, routes: &[Sender<Packet>]) {
+fn route_outgoing_packets(
+    from: usize,
+    device: &Iface,
+    links: &Mutex<SimulatedLinks>,
+    routes: &[Sender<Packet>],
+) {
     let mut packet = [0; 2048];
     while let Ok(length) = device.recv(&mut packet) {
         // Byte 19 of an IPv4 header is the last byte of the destination address, which equals the
@@ -146,7 +151,7 @@ fn receive(from: usize, device: &Iface, links: &Mutex<Links>, routes: &[Sender<P
     }
 }
 
-fn deliver(packets: Receiver<Packet>, device: &Iface) {
+fn deliver_packets_when_due(packets: Receiver<Packet>, device: &Iface) {
     for (due, packet) in packets {
         // Sleep for at least 500 µs, so that each wake-up delivers several packets. That leaves
         // more CPU time to the nodes.
@@ -161,7 +166,7 @@ impl Wan {
     /// Creates the sites.
     pub fn up(quality: LinkQuality) -> Self {
         let free_at = [[Instant::now(); 2]; SITES.len()];
-        let wan = Self(Arc::new(Mutex::new(Links {
+        let wan = Self(Arc::new(Mutex::new(SimulatedLinks {
             quality,
             cut: Vec::new(),
             free_at,
@@ -182,11 +187,11 @@ impl Wan {
         for (from, device) in SITES.into_iter().zip(devices.clone()) {
             let routes = devices.clone().map(|to| {
                 let (route, packets) = channel();
-                std::thread::spawn(move || deliver(packets, &to));
+                std::thread::spawn(move || deliver_packets_when_due(packets, &to));
                 route
             });
             let links = wan.0.clone();
-            std::thread::spawn(move || receive(from, &device, &links, &routes));
+            std::thread::spawn(move || route_outgoing_packets(from, &device, &links, &routes));
         }
 
         wan

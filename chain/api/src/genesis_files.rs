@@ -75,9 +75,9 @@ mod tests {
 
     use super::*;
 
-    const CHAIN: &str = "chain.toml";
+    const CHAIN_FILE_NAME: &str = "chain.toml";
 
-    fn chain(keys: &[KeyFile]) -> ChainFile {
+    fn sample_chain_file(keys: &[KeyFile]) -> ChainFile {
         ChainFile {
             version: 1,
             archive: ArchiveEntry::None,
@@ -105,7 +105,7 @@ mod tests {
         let keys = [(); 2].map(|()| KeyFile::generate().unwrap());
         let file = ChainFile {
             archive: ArchiveEntry::Store(ArchiveRuleEntry::default()),
-            ..chain(&keys)
+            ..sample_chain_file(&keys)
         };
         let text = toml::to_string(&file).unwrap();
         let read = |text: &str| toml::from_str::<ChainFile>(text).map_err(|e| e.to_string());
@@ -136,7 +136,7 @@ mod tests {
         let keys = [(); 4].map(|()| KeyFile::generate().unwrap());
         let directory = tempfile::tempdir().unwrap();
         let files = GenesisFiles::new(directory.path());
-        let path = directory.path().join(CHAIN);
+        let path = directory.path().join(CHAIN_FILE_NAME);
         let sections = serde_json::json!({ "ledger": { "restricted": 1 }, "council": { "permits": [keys[2].account().address()] } });
         let sections: Sections = serde_json::from_value(sections).unwrap();
 
@@ -144,7 +144,7 @@ mod tests {
             .create_with(
                 &ChainFile {
                     version: Genesis::version_for(2),
-                    ..chain(&keys)
+                    ..sample_chain_file(&keys)
                 },
                 &sections,
             )
@@ -177,7 +177,7 @@ mod tests {
             files
                 .create(&ChainFile {
                     version: Genesis::version_for(protocol),
-                    ..chain(&keys)
+                    ..sample_chain_file(&keys)
                 })
                 .unwrap();
             keys.iter()
@@ -204,7 +204,7 @@ mod tests {
                 protocol == 3
             );
 
-            let path = directory.path().join(CHAIN);
+            let path = directory.path().join(CHAIN_FILE_NAME);
             fs::write(
                 &path,
                 fs::read_to_string(&path)
@@ -222,7 +222,7 @@ mod tests {
         let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let chains = directories.each_ref().map(|directory| {
             let files = GenesisFiles::new(directory.path());
-            files.create(&chain(&keys)).unwrap();
+            files.create(&sample_chain_file(&keys)).unwrap();
             files
         });
 
@@ -289,7 +289,7 @@ mod tests {
         );
 
         // A validator's signature is valid for only one `chain.toml`.
-        let path = directories[0].path().join(CHAIN);
+        let path = directories[0].path().join(CHAIN_FILE_NAME);
         let text = fs::read_to_string(&path)
             .unwrap()
             .replace("units = 5", "units = 6");

@@ -20,7 +20,7 @@ use crate::views::{
 
 /// The OpenRPC description of a method's parameter, and the value that the parameter has in the
 /// method's example call.
-type Parameter = (Value, Value);
+type ParameterWithExample = (Value, Value);
 
 /// Collects methods, and the schemas that they share.
 struct DocumentBuilder {
@@ -44,7 +44,11 @@ fn describe_error(code: ApiCode) -> Value {
 
 impl DocumentBuilder {
     /// Describes a parameter of type `T`, which is required unless `T` is an `Option`.
-    fn parameter<T: JsonSchema>(&mut self, name: &str, example: impl Into<Value>) -> Parameter {
+    fn describe_parameter<T: JsonSchema>(
+        &mut self,
+        name: &str,
+        example: impl Into<Value>,
+    ) -> ParameterWithExample {
         let required = !T::schema_name().starts_with("Nullable");
         (
             json!({ "name": name, "required": required, "schema": self.schemas.subschema_for::<T>() }),
@@ -53,10 +57,10 @@ impl DocumentBuilder {
     }
 
     /// Adds a method that returns `T`, and returns its descriptor so that the caller can amend it.
-    fn method<T: JsonSchema>(
+    fn add_method<T: JsonSchema>(
         &mut self,
         name: &str,
-        parameters: &[&Parameter],
+        parameters: &[&ParameterWithExample],
         errors: &[ApiCode],
         summary: &str,
     ) -> &mut Value {
@@ -77,21 +81,21 @@ impl DocumentBuilder {
     }
 
     /// Adds the methods that start and end a subscription. `x-notification` describes the messages in between.
-    fn subscription<T: JsonSchema>(
+    fn add_subscription<T: JsonSchema>(
         &mut self,
         subject: &str,
         notification: &str,
-        parameters: &[&Parameter],
+        parameters: &[&ParameterWithExample],
         summary: &str,
     ) {
         let schema = self.schemas.subschema_for::<T>();
         let summary =
             format!("{summary} Needs a WebSocket, and returns the id of the subscription.");
-        self.method::<u64>(&format!("subscribe{subject}"), parameters, &[], &summary)["x-notification"] =
+        self.add_method::<u64>(&format!("subscribe{subject}"), parameters, &[], &summary)["x-notification"] =
             json!({ "method": format!("chain_{notification}"), "result": schema });
 
-        let id = self.parameter::<u64>("subscription", 1);
-        self.method::<bool>(
+        let id = self.describe_parameter::<u64>("subscription", 1);
+        self.add_method::<bool>(
             &format!("unsubscribe{subject}"),
             &[&id],
             &[],
@@ -100,117 +104,117 @@ impl DocumentBuilder {
     }
 }
 
-fn add_transaction_methods(document: &mut DocumentBuilder, id: &Parameter) {
-    let transactions = document.parameter::<Vec<Bytes>>("transactions", ["AQ=="]);
+fn add_transaction_methods(document: &mut DocumentBuilder, id: &ParameterWithExample) {
+    let transactions = document.describe_parameter::<Vec<Bytes>>("transactions", ["AQ=="]);
     let summary = "Submits up to 100 signed transactions to the mempool, and returns one result for each. Acceptance does \
                    not guarantee execution.";
-    document.method::<Vec<Submitted>>("submit", &[&transactions], &[OutOfBounds], summary);
+    document.add_method::<Vec<Submitted>>("submit", &[&transactions], &[OutOfBounds], summary);
 
-    let until = document.parameter::<Stage>("until", "final");
-    let timeout = document.parameter::<u64>("timeout_ms", 100);
+    let until = document.describe_parameter::<Stage>("until", "final");
+    let timeout = document.describe_parameter::<u64>("timeout_ms", 100);
     let summary = "Waits until a transaction reaches the given stage, for at most 60 seconds.";
-    document.method::<TransactionView>("wait", &[id, &until, &timeout], &[Timeout], summary);
+    document.add_method::<TransactionView>("wait", &[id, &until, &timeout], &[Timeout], summary);
 
     let summary = "Returns a recent transaction with its stage and result, and a proof of its receipt if it is final.";
-    document.method::<TransactionView>("transaction", &[id], &[NotFound], summary);
+    document.add_method::<TransactionView>("transaction", &[id], &[NotFound], summary);
 
     let summary = "Returns an executed transaction and its receipt as JSON.";
-    document.method::<DecodedView>("receipt", &[id], &[NotFound, Pending], summary);
+    document.add_method::<DecodedView>("receipt", &[id], &[NotFound, Pending], summary);
 
     let summary = "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown at this validator.";
-    document.method::<LookupView>("lookup", &[id], &[], summary);
+    document.add_method::<LookupView>("lookup", &[id], &[], summary);
 
     let summary = "Returns a proof that a transaction is in a committed block. Available only until it is final.";
-    document.method::<Bytes>("orderProof", &[id], &[NotFound], summary);
+    document.add_method::<Bytes>("orderProof", &[id], &[NotFound], summary);
 
-    let draft = document.parameter::<Bytes>("transaction", "AQ==");
+    let draft = document.describe_parameter::<Bytes>("transaction", "AQ==");
     let summary = "Simulates a transaction against the current state and returns its fee and result code. Signatures are \
                    not verified.";
-    document.method::<EstimateView>("estimate", &[&draft], &[OutOfBounds], summary);
+    document.add_method::<EstimateView>("estimate", &[&draft], &[OutOfBounds], summary);
 
     let summary = "Like `chain_estimate`, and adds a human-readable reason for a failure.";
-    document.method::<SimulationView>("simulate", &[&draft], &[OutOfBounds], summary);
+    document.add_method::<SimulationView>("simulate", &[&draft], &[OutOfBounds], summary);
 
     let summary = "Like `chain_simulate`, and adds the name, hint and data of a failure.";
-    document.method::<PreviewView>("preview", &[&draft], &[OutOfBounds], summary);
+    document.add_method::<PreviewView>("preview", &[&draft], &[OutOfBounds], summary);
 }
 
-fn add_state_methods(document: &mut DocumentBuilder, id: &Parameter) {
-    let after = document.parameter::<Option<u32>>("after", Value::Null);
+fn add_state_methods(document: &mut DocumentBuilder, id: &ParameterWithExample) {
+    let after = document.describe_parameter::<Option<u32>>("after", Value::Null);
     let summary = "Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` for the next \
                    page.";
-    document.method::<AccountView>("account", &[id, &after], &[], summary);
+    document.add_method::<AccountView>("account", &[id, &after], &[], summary);
 
     let summary = "Returns a proof of all balances of an account that holds at most 10,000 assets.";
-    document.method::<ProofView>("accountProof", &[id], &[NotFound, OutOfBounds], summary);
+    document.add_method::<ProofView>("accountProof", &[id], &[NotFound, OutOfBounds], summary);
 
-    let from = document.parameter::<Option<Hex>>("from", Value::Null);
+    let from = document.describe_parameter::<Option<Hex>>("from", Value::Null);
     let summary = "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.";
-    document.method::<ProofView>("accountPage", &[id, &from], &[NotFound], summary);
+    document.add_method::<ProofView>("accountPage", &[id, &from], &[NotFound], summary);
 
-    let asset = document.parameter::<Option<u32>>("asset", 0);
+    let asset = document.describe_parameter::<Option<u32>>("asset", 0);
     let summary = "Returns a proof of an account's balance of one asset, or of its keys and nonces without an asset.";
-    document.method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
+    document.add_method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
 
     let summary = "Returns an account's encoded holding of one asset, or of all, as inherited from the predecessor chain.";
-    document.method::<Vec<Bytes>>("inheritedHoldings", &[id, &asset], &[OutOfBounds], summary);
+    document.add_method::<Vec<Bytes>>("inheritedHoldings", &[id, &asset], &[OutOfBounds], summary);
 
     let summary = "Returns a page of all inherited balances. Pass the result's `next` as `from` for the next page.";
-    document.method::<InheritedBalancesView>("inheritedBalances", &[&from], &[], summary);
+    document.add_method::<InheritedBalancesView>("inheritedBalances", &[&from], &[], summary);
 
     let summary = "Returns the encoded checkpoint of the predecessor chain from which this chain starts, or null.";
-    document.method::<Option<Bytes>>("inheritedCheckpoint", &[], &[], summary);
+    document.add_method::<Option<Bytes>>("inheritedCheckpoint", &[], &[], summary);
 
-    let key = document.parameter::<Hex>("key", id.1.clone());
+    let key = document.describe_parameter::<Hex>("key", id.1.clone());
     let summary = "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
-    document.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);
+    document.add_method::<ProofView>("stateProof", &[&key], &[NotFound], summary);
 
-    let module = document.parameter::<String>("module", "issuers");
-    let query = document.parameter::<Value>("query", json!({ "symbol": "POINTS" }));
+    let module = document.describe_parameter::<String>("module", "issuers");
+    let query = document.describe_parameter::<Value>("query", json!({ "symbol": "POINTS" }));
     let summary =
         "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
-    document.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
+    document.add_method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
 
-    let asset = document.parameter::<u32>("asset", 0);
-    let after = document.parameter::<Option<Hex>>("after", Value::Null);
-    document.method::<crate::views::HoldersView>(
+    let asset = document.describe_parameter::<u32>("asset", 0);
+    let after = document.describe_parameter::<Option<Hex>>("after", Value::Null);
+    document.add_method::<crate::views::HoldersView>(
         "holders",
         &[&asset, &after],
         &[],
         "Returns up to 1,000 holders of an asset.",
     );
 
-    document.method::<ValidatorsView>(
+    document.add_method::<ValidatorsView>(
         "validators",
         &[],
         &[],
         "Returns the validator set of the current epoch.",
     );
-    document.method::<Vec<wmall_chain_base::LinkView>>(
+    document.add_method::<Vec<wmall_chain_base::LinkView>>(
         "links",
         &[],
         &[],
         "Returns the round trip, loss and MTU of this node's connection to each validator.",
     );
-    document.method::<wmall_chain_base::BacklogView>(
+    document.add_method::<wmall_chain_base::BacklogView>(
         "backlog",
         &[],
         &[],
         "Returns the ledger's late and failed work.",
     );
-    document.method::<Option<String>>(
+    document.add_method::<Option<String>>(
         "invariants",
         &[],
         &[OutOfBounds],
         "Returns the first broken invariant, or null.",
     );
-    document.method::<ParametersView>(
+    document.add_method::<ParametersView>(
         "parameters",
         &[],
         &[],
         "Returns the chain parameters in force, including fees.",
     );
-    document.method::<Vec<ModuleParameterView>>(
+    document.add_method::<Vec<ModuleParameterView>>(
         "moduleParameters",
         &[],
         &[],
@@ -219,52 +223,53 @@ fn add_state_methods(document: &mut DocumentBuilder, id: &Parameter) {
 }
 
 fn add_history_methods(document: &mut DocumentBuilder) {
-    let height = document.parameter::<Option<u64>>("height", 1);
+    let height = document.describe_parameter::<Option<u64>>("height", 1);
     let summary = "Returns the block at a height, or the latest block if the height is omitted.";
-    document.method::<BlockView>("block", &[&height], &[NotFound], summary);
+    document.add_method::<BlockView>("block", &[&height], &[NotFound], summary);
 
-    let height = document.parameter::<u64>("height", 1);
-    document.method::<Bytes>(
+    let height = document.describe_parameter::<u64>("height", 1);
+    document.add_method::<Bytes>(
         "blockProof",
         &[&height],
         &[NotFound],
         "Returns a complete final block with its proof.",
     );
 
-    let from = document.parameter::<u64>("from", 1);
-    let limit = document.parameter::<u32>("limit", 10);
+    let from = document.describe_parameter::<u64>("from", 1);
+    let limit = document.describe_parameter::<u32>("limit", 10);
     let summary = "Returns up to 100 consecutive blocks, starting at a height.";
-    document.method::<Vec<BlockView>>("blocks", &[&from, &limit], &[], summary);
-    document.subscription::<BlockView>(
+    document.add_method::<Vec<BlockView>>("blocks", &[&from, &limit], &[], summary);
+    document.add_subscription::<BlockView>(
         "Blocks",
         "newBlock",
         &[&from],
         "Streams final blocks without gaps.",
     );
 
-    let ends = document.parameter::<Option<u64>>("ends", Value::Null);
+    let ends = document.describe_parameter::<Option<u64>>("ends", Value::Null);
     let summary = "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if it is omitted.";
-    document.method::<Bytes>("checkpoint", &[&ends], &[NotFound], summary);
+    document.add_method::<Bytes>("checkpoint", &[&ends], &[NotFound], summary);
 
-    let of = document.parameter::<Subject>("of", json!({ "topic": "invoices" }));
-    let from = document.parameter::<PlaceView>("from", json!(PlaceView::default()));
+    let of = document.describe_parameter::<Subject>("of", json!({ "topic": "invoices" }));
+    let from = document.describe_parameter::<PlaceView>("from", json!(PlaceView::default()));
     let summary = "Returns up to 100 final transactions of an account or topic, starting at a position. Requires a \
                    validator with a transaction index.";
-    document.method::<HistoryView>("history", &[&of, &from, &limit], &[], summary);
-    document.subscription::<EntryView>(
+    document.add_method::<HistoryView>("history", &[&of, &from, &limit], &[], summary);
+    document.add_subscription::<EntryView>(
         "History",
         "newEntry",
         &[&of, &from],
         "Streams a history without gaps.",
     );
 
-    let of = document.parameter::<Feed>("of", json!({ "supply": 0 }));
-    let filter = document.parameter::<ActivityFilter>("filter", json!({ "direction": "in" }));
+    let of = document.describe_parameter::<Feed>("of", json!({ "supply": 0 }));
+    let filter =
+        document.describe_parameter::<ActivityFilter>("filter", json!({ "direction": "in" }));
     let summary = "Returns up to 100 final entries of a feed, newest first, with running balances. Requires a validator \
                    with a transaction index.";
-    document.method::<ActivityView>("activity", &[&of, &filter, &limit], &[], summary);
+    document.add_method::<ActivityView>("activity", &[&of, &filter, &limit], &[], summary);
 
-    document.method::<Bytes>(
+    document.add_method::<Bytes>(
         "genesis",
         &[],
         &[],
@@ -282,27 +287,27 @@ pub fn openrpc() -> Value {
         methods: Vec::new(),
     };
 
-    document.method::<StatusView>("status", &[], &[], "Returns this validator's status.");
-    let id = document.parameter::<Hex>("id", "5a".repeat(32));
+    document.add_method::<StatusView>("status", &[], &[], "Returns this validator's status.");
+    let id = document.describe_parameter::<Hex>("id", "5a".repeat(32));
     add_transaction_methods(&mut document, &id);
     add_state_methods(&mut document, &id);
     add_history_methods(&mut document);
 
     let summary =
         "Returns this validator's settings, metrics and recent log lines. Operators only.";
-    document.method::<ReportView>("report", &[], &[Denied], summary);
+    document.add_method::<ReportView>("report", &[], &[Denied], summary);
 
-    let key = document.parameter::<String>("key", "log.filter");
-    let value = document.parameter::<String>("value", "info");
+    let key = document.describe_parameter::<String>("key", "log.filter");
+    let value = document.describe_parameter::<String>("value", "info");
     let summary = "Changes a setting until the validator restarts or reloads its configuration. Operators only.";
-    document.method::<()>(
+    document.add_method::<()>(
         "changeSetting",
         &[&key, &value],
         &[Denied, OutOfBounds],
         summary,
     );
 
-    document.method::<Value>("discover", &[], &[], "Returns this OpenRPC document.");
+    document.add_method::<Value>("discover", &[], &[], "Returns this OpenRPC document.");
 
     let modules = wmall_chain_runtime::schemas(&mut document.schemas);
     json!({

@@ -18,7 +18,7 @@ use crate::views::{
 
 /// Returns the JSON-RPC error "method not found". It is the default response of methods that were
 /// added after the trait was first released.
-fn unsupported<P>(_parameters: P) -> ErrorObjectOwned {
+fn method_not_found_error<P>(_parameters: P) -> ErrorObjectOwned {
     ErrorCode::MethodNotFound.into()
 }
 
@@ -49,13 +49,13 @@ pub trait ChainApi {
     /// the transaction has not executed yet, and with [`ApiCode::NotFound`] if it is unknown.
     #[method(name = "receipt")]
     async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
-        Err(unsupported(id))
+        Err(method_not_found_error(id))
     }
 
     /// Reports what this validator knows of a transaction, including that it was dropped or has expired.
     #[method(name = "lookup")]
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
-        Err(unsupported(id))
+        Err(method_not_found_error(id))
     }
 
     /// Returns a proof that a transaction is `ordered`, as an encoded `wmall_ledger::OrderedTransaction`.
@@ -74,13 +74,13 @@ pub trait ChainApi {
     /// as result code 1.
     #[method(name = "simulate")]
     async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
-        Err(unsupported(transaction))
+        Err(method_not_found_error(transaction))
     }
 
     /// Like `simulate`, and adds the name, hint and data of a failure.
     #[method(name = "preview")]
     async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
-        Err(unsupported(transaction))
+        Err(method_not_found_error(transaction))
     }
 
     /// Returns the block at `height`, or the latest block if `height` is omitted.
@@ -110,27 +110,27 @@ pub trait ChainApi {
     /// key.
     #[method(name = "accountPage")]
     async fn account_page(&self, id: Hex, from: Option<Hex>) -> RpcResult<ProofView> {
-        Err(unsupported((id, from)))
+        Err(method_not_found_error((id, from)))
     }
 
     /// Returns an account's encoded holding of `asset`, or of up to 10,000 assets, as inherited from the chain's
     /// predecessor. The result has no proof.
     #[method(name = "inheritedHoldings")]
     async fn inherited_holdings(&self, id: Hex, asset: Option<u32>) -> RpcResult<Vec<Bytes>> {
-        Err(unsupported((id, asset)))
+        Err(method_not_found_error((id, asset)))
     }
 
     /// Returns a page of all accounts' inherited balances, starting at the state key `from`.
     /// Requires an auditor's token. The result has no proof.
     #[method(name = "inheritedBalances")]
     async fn inherited_balances(&self, from: Option<Hex>) -> RpcResult<InheritedBalancesView> {
-        Err(unsupported(from))
+        Err(method_not_found_error(from))
     }
 
     /// Returns the encoded checkpoint of the predecessor from which this chain starts. The genesis has its digest.
     #[method(name = "inheritedCheckpoint")]
     async fn inherited_checkpoint(&self) -> RpcResult<Option<Bytes>> {
-        Err(unsupported(()))
+        Err(method_not_found_error(()))
     }
 
     /// Returns a proof of an account's balance of `asset`, or of its keys and nonces if `asset` is omitted.
@@ -140,7 +140,7 @@ pub trait ChainApi {
     /// Returns a proof of the value at any state key, such as a table entry, or that the key is absent.
     #[method(name = "stateProof")]
     async fn state_proof(&self, key: Hex) -> RpcResult<ProofView> {
-        Err(unsupported(key))
+        Err(method_not_found_error(key))
     }
 
     /// Runs a module's query on the state after the last executed block. The response has no proof.
@@ -150,13 +150,13 @@ pub trait ChainApi {
         module: String,
         query: serde_json::Value,
     ) -> RpcResult<serde_json::Value> {
-        Err(unsupported((module, query)))
+        Err(method_not_found_error((module, query)))
     }
 
     /// Returns the module parameters of the protocol version in force.
     #[method(name = "moduleParameters")]
     async fn module_parameters(&self) -> RpcResult<Vec<ModuleParameterView>> {
-        Err(unsupported(()))
+        Err(method_not_found_error(()))
     }
 
     /// Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if `ends` is omitted, as
@@ -177,13 +177,13 @@ pub trait ChainApi {
     /// Returns the scheduled actions and the disputes that are late or have failed.
     #[method(name = "backlog")]
     async fn backlog(&self) -> RpcResult<wmall_chain_base::BacklogView> {
-        Err(unsupported(()))
+        Err(method_not_found_error(()))
     }
 
     /// Checks the modules' invariants on the final state. Returns the first one that is broken, or null.
     #[method(name = "invariants")]
     async fn invariants(&self) -> RpcResult<Option<String>> {
-        Err(unsupported(()))
+        Err(method_not_found_error(()))
     }
 
     /// Returns the chain parameters in force, including fees.
@@ -204,20 +204,20 @@ pub trait ChainApi {
         filter: ActivityFilter,
         limit: u32,
     ) -> RpcResult<ActivityView> {
-        Err(unsupported((of, filter, limit)))
+        Err(method_not_found_error((of, filter, limit)))
     }
 
     /// Returns up to 1,000 holders of an asset, among the accounts that have received it in an indexed block. Requires
     /// an auditor's token.
     #[method(name = "holders")]
     async fn holders(&self, asset: u32, after: Option<Hex>) -> RpcResult<HoldersView> {
-        Err(unsupported((asset, after)))
+        Err(method_not_found_error((asset, after)))
     }
 
     /// Returns the encoded `wmall_ledger::Genesis`, whose hash is the chain id.
     #[method(name = "genesis")]
     async fn genesis(&self) -> RpcResult<Bytes> {
-        Err(unsupported(()))
+        Err(method_not_found_error(()))
     }
 
     /// Returns this validator's settings, metrics and recent log lines. The caller must be on the validator's

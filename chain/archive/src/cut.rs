@@ -4,7 +4,7 @@ use wmall_ledger::ArchiveRule;
 use wmall_rbft::{Sequence, Time};
 
 /// Time that each validator has to write a file before the next one takes over, in milliseconds.
-const TURN_MS: u64 = 2_000;
+const WRITER_TURN_DURATION_MS: u64 = 2_000;
 
 /// Totals of the blocks that are not in a sealed segment yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,5 +44,5 @@ pub fn turn_delay_ms(
         .saturating_add(u64::from(seat))
         .checked_rem(size)
         .unwrap_or(0);
-    turn.saturating_mul(TURN_MS)
+    turn.saturating_mul(WRITER_TURN_DURATION_MS)
 }

@@ -58,7 +58,7 @@ impl PartCutter {
                 done.push(self.take_part());
                 // The key space can end here only if the leaves were not sorted. The resulting
                 // parts then fail verification against the state root.
-                if !self.advance() {
+                if !self.advance_to_next_range() {
                     return done;
                 }
             } else if self.bytes > self.max_bytes && self.leaves.len() > 1 && self.range.depth < 256
@@ -73,7 +73,7 @@ impl PartCutter {
     /// Returns the remaining parts.
     pub fn finish(mut self) -> Vec<CutPart> {
         let mut done = vec![self.take_part()];
-        while self.advance() {
+        while self.advance_to_next_range() {
             done.push(self.take_part());
         }
         done
@@ -91,7 +91,7 @@ impl PartCutter {
     }
 
     /// Moves to the next range. Returns `false` at the end of the key space.
-    fn advance(&mut self) -> bool {
+    fn advance_to_next_range(&mut self) -> bool {
         let Some(next) = self.range.following() else {
             return false;
         };
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     /// Returns a state whose keys form three clusters, each with a common prefix of `shared` bytes.
-    fn state(count: u32, shared: usize) -> BTreeMap<Key, Vec<u8>> {
+    fn clustered_state(count: u32, shared: usize) -> BTreeMap<Key, Vec<u8>> {
         let entry = |n: u32| {
             let mut seed = [0; 32];
             seed[..4].copy_from_slice(&n.to_le_bytes());
@@ -125,7 +125,11 @@ mod tests {
         (0..count).map(entry).collect()
     }
 
-    fn cut(state: &BTreeMap<Key, Vec<u8>>, claimed: u64, max_bytes: usize) -> Vec<CutPart> {
+    fn cut_into_parts(
+        state: &BTreeMap<Key, Vec<u8>>,
+        claimed: u64,
+        max_bytes: usize,
+    ) -> Vec<CutPart> {
         let mut cutter = PartCutter::new(claimed, max_bytes);
         let mut parts: Vec<CutPart> = state
             .clone()
@@ -146,8 +150,8 @@ mod tests {
             (900, 16, 900),
             (900, 31, 1 << 19),
         ] {
-            let state = state(count, shared);
-            let parts = cut(&state, claimed, 5_000);
+            let state = clustered_state(count, shared);
+            let parts = cut_into_parts(&state, claimed, 5_000);
             assert!(
                 parts
                     .iter()
@@ -178,7 +182,7 @@ mod tests {
 
     #[test]
     fn evenly_spread_keys_keep_the_version_1_layout() {
-        let parts = cut(&state(900, 0), 1 << 20, MAX_PART_BYTES);
+        let parts = cut_into_parts(&clustered_state(900, 0), 1 << 20, MAX_PART_BYTES);
         assert_eq!(
             parts
                 .iter()

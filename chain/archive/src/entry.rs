@@ -15,7 +15,7 @@ pub(crate) const MAX_ENTRY_BYTES: usize = 128 << 20;
 
 /// A receipt without the transaction's id.
 #[derive(Debug, Encode, Decode)]
-struct BareReceipt {
+struct ReceiptWithoutId {
     code: u16,
     fee: u64,
     events: Vec<Event>,
@@ -33,7 +33,7 @@ pub(crate) struct BlockEntry {
     batches: Vec<StoredBatch>,
     /// Indexes of the transactions that have no receipt.
     skipped: Vec<u32>,
-    receipts: Vec<BareReceipt>,
+    receipts: Vec<ReceiptWithoutId>,
 }
 
 /// The contents of an entry, with the transaction ids restored in the receipts.
@@ -45,7 +45,7 @@ pub(crate) struct ExpandedEntry {
     pub(crate) receipts: Vec<Receipt>,
 }
 
-fn config() -> Configuration<LittleEndian, Varint, Limit<MAX_ENTRY_BYTES>> {
+fn bincode_config() -> Configuration<LittleEndian, Varint, Limit<MAX_ENTRY_BYTES>> {
     bincode::config::standard().with_limit::<MAX_ENTRY_BYTES>()
 }
 
@@ -87,7 +87,7 @@ impl BlockEntry {
 
         let bare = |Receipt {
                         code, fee, events, ..
-                    }| BareReceipt { code, fee, events };
+                    }| ReceiptWithoutId { code, fee, events };
         Ok(Self {
             epoch: header.epoch.0,
             since_ms: proposed_ms.wrapping_sub(start_ms).cast_signed(),
@@ -99,13 +99,13 @@ impl BlockEntry {
     }
 
     pub(crate) fn encode(&self, sequence: Sequence) -> Result<Vec<u8>, BadSegment> {
-        bincode::encode_to_vec(self, config())
+        bincode::encode_to_vec(self, bincode_config())
             .map_err(|e| BadSegment::Block(sequence, e.to_string()))
     }
 
     pub(crate) fn decode(bytes: &[u8], sequence: Sequence) -> Result<Self, BadSegment> {
         let bad_block = |why: String| BadSegment::Block(sequence, why);
-        let (entry, used) = bincode::decode_from_slice(bytes, config())
+        let (entry, used) = bincode::decode_from_slice(bytes, bincode_config())
             .map_err(|e| bad_block(wmall_rbft::describe_decode_error(e)))?;
 
         if used == bytes.len() {
@@ -150,7 +150,7 @@ impl BlockEntry {
         // The receipts of scheduled actions come last. They have no transaction, so their ids are
         // computed from their events.
         let mut ids = executed.into_iter().map(|(_, id)| id);
-        let with_id = |BareReceipt { code, fee, events }| {
+        let with_id = |ReceiptWithoutId { code, fee, events }| {
             Some(Receipt {
                 id: ids.next().or_else(|| Receipt::id_of_scheduled(&events))?,
                 code,

@@ -11,11 +11,11 @@ use crate::entry::{BlockEntry, ExpandedEntry, MAX_ENTRY_BYTES};
 use crate::error::BadSegment;
 use crate::start::SegmentStart;
 use crate::table::BlockPlace;
-use crate::writer::MAGIC;
+use crate::writer::SEGMENT_MAGIC;
 
 /// Maximum encoded size of a [`SegmentStart`] in bytes. Its only variable-size field, `history`,
 /// holds at most 64 hashes.
-const MAX_START_BYTES: u32 = 4096;
+const MAX_SEGMENT_START_BYTES: u32 = 4096;
 
 /// Reads the blocks of a segment in order.
 pub struct SegmentReader<R> {
@@ -35,7 +35,7 @@ impl<R: Read> SegmentReader<R> {
         let mut length = [0; 4];
 
         from.read_exact(&mut magic)?;
-        if magic != *MAGIC {
+        if magic != *SEGMENT_MAGIC {
             return Err(BadSegment::Magic);
         }
 
@@ -46,7 +46,7 @@ impl<R: Read> SegmentReader<R> {
 
         from.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length);
-        if length > MAX_START_BYTES {
+        if length > MAX_SEGMENT_START_BYTES {
             return Err(BadSegment::Start(format!(
                 "its length of {length} bytes exceeds the limit"
             )));

@@ -15,12 +15,12 @@ use wmall_ledger::{
 use wmall_proto::FileId;
 use wmall_rbft::{ChainId, Digest, Sequence};
 
-const MAGIC: &[u8; 16] = b"wmall.snapshot.1";
+const INDEX_V1_MAGIC: &[u8; 16] = b"wmall.snapshot.1";
 /// Magic bytes of a version 2 index, which lists the key range of each part.
-const MAGIC_2: &[u8; 16] = b"wmall.snapshot.2";
+const INDEX_V2_MAGIC: &[u8; 16] = b"wmall.snapshot.2";
 /// The first value in the encoding of a version 2 index. A version 1 index starts with its height
 /// instead, so a decoder can tell the two apart even without the file's magic bytes.
-const VERSION_2: Sequence = Sequence(u64::MAX);
+const INDEX_V2_MARKER: Sequence = Sequence(u64::MAX);
 /// Maximum size of a snapshot index in bytes.
 pub const MAX_INDEX: u64 = 32 << 20;
 /// Bytes that precede a leaf's value in a part: the 32-byte key and a 4-byte length.
@@ -65,7 +65,7 @@ impl Encode for SnapshotIndex {
         if ranges.is_empty() {
             (sequence, history, parts).encode(encoder)
         } else {
-            (VERSION_2, ranges, sequence, history, parts).encode(encoder)
+            (INDEX_V2_MARKER, ranges, sequence, history, parts).encode(encoder)
         }
     }
 }
@@ -74,7 +74,7 @@ impl<C> Decode<C> for SnapshotIndex {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let mut sequence = Sequence::decode(decoder)?;
         let mut ranges = Vec::new();
-        if sequence == VERSION_2 {
+        if sequence == INDEX_V2_MARKER {
             (ranges, sequence) = Decode::decode(decoder)?;
             if ranges.is_empty() {
                 return Err(DecodeError::Other(
@@ -115,9 +115,9 @@ impl SnapshotIndex {
     /// Encodes the index as a file for `chain`.
     pub fn to_bytes(&self, chain: &ChainId) -> Vec<u8> {
         let magic = if self.ranges.is_empty() {
-            MAGIC
+            INDEX_V1_MAGIC
         } else {
-            MAGIC_2
+            INDEX_V2_MAGIC
         };
         [&magic[..], &chain.0.0, &encode(self)].concat()
     }
@@ -125,8 +125,8 @@ impl SnapshotIndex {
     /// Decodes an index file, and checks that it belongs to `chain`.
     pub fn read(bytes: &[u8], chain: &ChainId) -> Result<Self, BadSnapshot> {
         let body = bytes
-            .strip_prefix(MAGIC)
-            .or_else(|| bytes.strip_prefix(MAGIC_2));
+            .strip_prefix(INDEX_V1_MAGIC)
+            .or_else(|| bytes.strip_prefix(INDEX_V2_MAGIC));
         let body = body.and_then(|rest| rest.strip_prefix(&chain.0.0));
         let body = body.ok_or_else(|| {
             BadSnapshot::Index("it belongs to another chain or has an unsupported version".into())
@@ -157,7 +157,7 @@ impl SnapshotIndex {
             .parts
             .iter()
             .enumerate()
-            .map(|(number, part)| (self.range(number, bits), part.root));
+            .map(|(number, part)| (self.key_range_of_part(number, bits), part.root));
         let matches_checkpoint = self.sequence == checkpoint.sequence
             && self.leaves() == checkpoint.leaves
             && is_part_count_valid
@@ -171,7 +171,7 @@ impl SnapshotIndex {
 
     /// Returns the key range of part `number`. A version 1 index lists no ranges, so the range is
     /// then the keys whose first `bits` bits equal `number`.
-    fn range(&self, number: usize, bits: u8) -> KeyRange {
+    fn key_range_of_part(&self, number: usize, bits: u8) -> KeyRange {
         self.ranges.get(number).copied().unwrap_or_else(|| {
             let prefix = (number as u64)
                 .checked_shl(u64::BITS - u32::from(bits))
@@ -192,7 +192,7 @@ impl SnapshotIndex {
     pub fn parts_with(&self, keys: &std::ops::RangeInclusive<Key>) -> Vec<usize> {
         let bits = part_bits(self.leaves());
         let overlaps = |number: &usize| {
-            let range = self.range(*number, bits);
+            let range = self.key_range_of_part(*number, bits);
             keys.contains(&range.first) || range.contains(keys.start())
         };
         (0..self.parts.len()).filter(overlaps).collect()
@@ -200,7 +200,7 @@ impl SnapshotIndex {
 
     /// Decodes part `number` and verifies its leaves against the index.
     pub fn read_part(&self, number: usize, bytes: &[u8]) -> Result<Vec<Leaf>, BadSnapshot> {
-        let range = self.range(number, part_bits(self.leaves()));
+        let range = self.key_range_of_part(number, part_bits(self.leaves()));
         let bad_part = || BadSnapshot::Part(number);
         let part = self.parts.get(number).ok_or_else(bad_part)?;
         let leaves = read_leaves(bytes).ok_or_else(bad_part)?;

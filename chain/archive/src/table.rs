@@ -14,7 +14,7 @@ use crate::error::BadSegment;
 use crate::start::SegmentStart;
 
 /// Minimum distance between waypoints in bytes. Waypoints lie on block boundaries.
-const WAYPOINT_BYTES: u64 = 1 << 20;
+const MIN_BYTES_BETWEEN_WAYPOINTS: u64 = 1 << 20;
 
 /// A point in a segment at which reading can start: the byte offset of a block, and the data needed
 /// to recompute that block's header.
@@ -46,7 +46,7 @@ pub struct BlockPlace {
 }
 
 impl SegmentTable {
-    pub(crate) fn begin(start: &SegmentStart, offset: u64) -> Self {
+    pub(crate) fn starting_at(start: &SegmentStart, offset: u64) -> Self {
         let waypoints = vec![Waypoint {
             offset,
             start: start.clone(),
@@ -59,10 +59,10 @@ impl SegmentTable {
     }
 
     /// Appends a block of `bytes` bytes. `before` is the chain's position before the block.
-    pub(crate) fn add(&mut self, before: &SegmentStart, bytes: u64) {
-        let offset = self.end();
+    pub(crate) fn add_block(&mut self, before: &SegmentStart, bytes: u64) {
+        let offset = self.end_offset();
         let last = self.waypoints.last().map_or(0, |last| last.offset);
-        if offset.saturating_sub(last) >= WAYPOINT_BYTES {
+        if offset.saturating_sub(last) >= MIN_BYTES_BETWEEN_WAYPOINTS {
             self.waypoints.push(Waypoint {
                 offset,
                 start: before.clone(),
@@ -73,11 +73,11 @@ impl SegmentTable {
     }
 
     /// Returns the end offset of the last block.
-    pub(crate) fn end(&self) -> u64 {
+    pub(crate) fn end_offset(&self) -> u64 {
         self.offsets.last().copied().unwrap_or(0)
     }
 
-    pub(crate) fn count(&self) -> u64 {
+    pub(crate) fn block_count(&self) -> u64 {
         self.offsets.len().saturating_sub(1) as u64
     }
 

@@ -185,8 +185,8 @@ fn reading_starts_at_preceding_waypoint() {
         time: Time(first),
         history: Default::default(),
     };
-    let mut table = SegmentTable::begin(&start(1), 100);
-    (1..=50).for_each(|height| table.add(&start(height), 100_000));
+    let mut table = SegmentTable::starting_at(&start(1), 100);
+    (1..=50).for_each(|height| table.add_block(&start(height), 100_000));
 
     let place = table.place(Sequence(45)).unwrap();
     assert_eq!(

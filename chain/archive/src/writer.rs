@@ -12,7 +12,7 @@ use crate::error::BadSegment;
 use crate::start::SegmentStart;
 use crate::table::SegmentTable;
 
-pub(crate) const MAGIC: &[u8; 16] = b"wmall.segment.01";
+pub(crate) const SEGMENT_MAGIC: &[u8; 16] = b"wmall.segment.01";
 
 /// Encodes a segment incrementally. The caller stores the returned bytes.
 #[derive(Debug, Clone)]
@@ -28,13 +28,13 @@ impl SegmentWriter {
     pub fn begin(chain: &ChainId, start: SegmentStart) -> (Self, Vec<u8>) {
         let body = encode(&start);
         let head = [
-            &MAGIC[..],
+            &SEGMENT_MAGIC[..],
             &chain.0.0,
             &(body.len() as u32).to_le_bytes(),
             &body,
         ]
         .concat();
-        let table = SegmentTable::begin(&start, head.len() as u64);
+        let table = SegmentTable::starting_at(&start, head.len() as u64);
 
         (
             Self {
@@ -65,7 +65,7 @@ impl SegmentWriter {
         let is_idle = block.header.writes == hash_idle_writes(&self.end.history);
         let entry = BlockEntry::from_block(block, self.start.time.0, is_idle)?.encode(sequence)?;
         let bytes = [&(entry.len() as u32).to_le_bytes()[..], &entry].concat();
-        self.table.add(&before, bytes.len() as u64);
+        self.table.add_block(&before, bytes.len() as u64);
         Ok(bytes)
     }
 
@@ -81,12 +81,12 @@ impl SegmentWriter {
 
     /// Returns the number of blocks added.
     pub fn count(&self) -> u64 {
-        self.table.count()
+        self.table.block_count()
     }
 
     /// Returns the segment's size so far in bytes, without the table.
     pub fn length(&self) -> u64 {
-        self.table.end()
+        self.table.end_offset()
     }
 
     /// Returns what is needed to end the segment at block `last`: the offset at which that block ends, and
@@ -94,6 +94,6 @@ impl SegmentWriter {
     pub fn finish(&self, last: Sequence) -> Option<(u64, Vec<u8>)> {
         let count = last.0.checked_sub(self.start.first.0)?.checked_add(1)?;
         let table = self.table.truncated(count)?;
-        Some((table.end(), table.to_bytes()))
+        Some((table.end_offset(), table.to_bytes()))
     }
 }

@@ -12,7 +12,7 @@ use wmall_rbft::Time;
 use crate::encoded::Hex;
 use crate::key_file::deserialize_keys;
 use crate::parameters::ParametersView;
-use crate::units::{ParametersEntry, WrittenRule};
+use crate::units::{ParametersEntry, RawArchiveRule};
 
 /// The modules' sections of a genesis, by module name.
 pub type Sections = BTreeMap<String, serde_json::Map<String, serde_json::Value>>;
@@ -91,11 +91,11 @@ pub struct ArchiveRuleEntry {
     pub snapshot_blocks: u64,
 }
 
-impl TryFrom<WrittenRule> for ArchiveRuleEntry {
+impl TryFrom<RawArchiveRule> for ArchiveRuleEntry {
     type Error = String;
 
-    fn try_from(rule: WrittenRule) -> Result<Self, String> {
-        let WrittenRule {
+    fn try_from(rule: RawArchiveRule) -> Result<Self, String> {
+        let RawArchiveRule {
             segment_bytes,
             segment_blocks,
             snapshot_blocks,
@@ -128,7 +128,7 @@ impl Default for ArchiveRuleEntry {
 }
 
 impl ArchiveEntry {
-    fn rule(self) -> Option<ArchiveRule> {
+    fn to_archive_rule(self) -> Option<ArchiveRule> {
         match self {
             Self::None => None,
             Self::Store(entry) => Some(ArchiveRule {
@@ -191,11 +191,11 @@ impl ChainFile {
 
     /// Returns the format version that a file of protocol 1 with this archive and predecessor needs.
     pub fn version_of(archive: ArchiveEntry, predecessor: Option<PredecessorEntry>) -> u8 {
-        Genesis::version_of(predecessor.is_some(), archive.rule().is_some())
+        Genesis::version_of(predecessor.is_some(), archive.to_archive_rule().is_some())
     }
 
     /// Returns the genesis without its validators.
-    pub(crate) fn genesis(&self) -> Genesis {
+    pub(crate) fn genesis_without_validators(&self) -> Genesis {
         let asset = |entry: &AssetEntry| FirstAsset {
             name: entry.name.clone(),
             decimals: entry.decimals,
@@ -224,7 +224,7 @@ impl ChainFile {
                 chain: before.chain.0,
                 checkpoint: before.checkpoint.0,
             }),
-            archive: self.archive.rule(),
+            archive: self.archive.to_archive_rule(),
         }
     }
 
@@ -232,7 +232,7 @@ impl ChainFile {
     /// `sections`, which are not hashed into the chain id. The chain id fixes the validators' keys,
     /// and their signatures in turn fix the sections.
     pub(crate) fn signing_digest(&self, sections: &Sections, address: &String) -> [u8; 32] {
-        let mut signed = encode(&(self.genesis().id().0, address));
+        let mut signed = encode(&(self.genesis_without_validators().id().0, address));
         if !sections.is_empty() {
             let mut sections = serde_json::json!(sections);
             sections.sort_all_objects();

@@ -36,14 +36,14 @@ pub(crate) fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> FileError + 
     }
 }
 
-pub(crate) fn malformed(path: &Path, why: impl ToString) -> FileError {
+pub(crate) fn malformed_file_error(path: &Path, why: impl ToString) -> FileError {
     FileError::Malformed {
         path: path.display().to_string(),
         why: why.to_string(),
     }
 }
 
-pub(crate) fn read(path: &Path) -> Result<String, FileError> {
+pub(crate) fn read_text_file(path: &Path) -> Result<String, FileError> {
     wmall_base::text::read(path).map_err(io_error_at(path))
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn read_key(path: &Path) -> Result<String, FileError> {
 }
 
 /// Creates a file with permissions `mode`, and syncs it and its directory. Fails if the file exists.
-pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), FileError> {
+pub(crate) fn write_new_file(path: &Path, text: &str, mode: u32) -> Result<(), FileError> {
     let write = || {
         let mut file = File::options()
             .write(true)
@@ -81,10 +81,10 @@ pub fn read_secret(path: &Path, head: &str, why: &str) -> Result<[u8; 32], FileE
         .and_then(|hex| hex.trim().parse().ok());
     secret
         .map(|Hex(secret)| secret)
-        .ok_or_else(|| malformed(path, why))
+        .ok_or_else(|| malformed_file_error(path, why))
 }
 
 /// Writes a secret to a new file with mode 0600, after the line `head`.
 pub fn write_secret(path: &Path, head: &str, secret: [u8; 32]) -> Result<(), FileError> {
-    write_new(path, &format!("{head}\n{}\n", Hex(secret)), 0o600)
+    write_new_file(path, &format!("{head}\n{}\n", Hex(secret)), 0o600)
 }

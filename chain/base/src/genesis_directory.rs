@@ -15,7 +15,7 @@ use wmall_rbft::{Checker, Signer, Zip215};
 
 use crate::chain_file::{ChainFile, Sections};
 use crate::encoded::{Bytes, Hex};
-use crate::files::{FileError, io_error_at, malformed, read, write_new};
+use crate::files::{FileError, io_error_at, malformed_file_error, read_text_file, write_new_file};
 use crate::key_file::KeyFile;
 
 const CHAIN_FILE: &str = "chain.toml";
@@ -70,7 +70,7 @@ impl GenesisDirectory {
         let mut chain = chain.clone();
         let mut sections = sections.clone();
         let mut notice = String::new();
-        let protocol = chain.genesis().protocol();
+        let protocol = chain.genesis_without_validators().protocol();
         if protocol > FirstUpgrade::FROM {
             chain.version = Genesis::version_for(FirstUpgrade::FROM);
             sections
@@ -85,19 +85,21 @@ impl GenesisDirectory {
             BTreeMap::from_iter((!sections.is_empty()).then_some((MODULES_TABLE, sections)));
         let text = toml::to_string(&chain)
             .and_then(|chain| Ok(notice + &chain + "\n" + &toml::to_string(&modules)?));
-        self.create_from_text(&text.map_err(|e| malformed(&self.directory.join(CHAIN_FILE), e))?)
+        self.create_from_text(
+            &text.map_err(|e| malformed_file_error(&self.directory.join(CHAIN_FILE), e))?,
+        )
     }
 
     /// Creates the directories, and writes the text `chain` to `chain.toml`.
     fn create_from_text(&self, chain: &str) -> Result<(), FileError> {
         let validators = self.directory.join(VALIDATORS_DIR);
         fs::create_dir_all(&validators).map_err(io_error_at(&validators))?;
-        write_new(&self.directory.join(CHAIN_FILE), chain, 0o644)
+        write_new_file(&self.directory.join(CHAIN_FILE), chain, 0o644)
     }
 
     fn read_chain_file(&self) -> Result<(ChainFile, Sections), FileError> {
         let path = self.directory.join(CHAIN_FILE);
-        let text = read(&path)?;
+        let text = read_text_file(&path)?;
 
         // Deserializing the parsed document keeps the line numbers in errors.
         let parse = || {
@@ -114,7 +116,7 @@ impl GenesisDirectory {
 
         parse().map_err(|mut error: toml::de::Error| {
             error.set_input(Some(&text));
-            malformed(&path, error)
+            malformed_file_error(&path, error)
         })
     }
 
@@ -142,9 +144,9 @@ impl GenesisDirectory {
             address,
             signature: Bytes(signature.to_vec()),
         };
-        let text = toml::to_string(&file).map_err(|e| malformed(&path, e))?;
+        let text = toml::to_string(&file).map_err(|e| malformed_file_error(&path, e))?;
 
-        write_new(&path, &text, 0o644)?;
+        write_new_file(&path, &text, 0o644)?;
         Ok(path)
     }
 
@@ -155,12 +157,12 @@ impl GenesisDirectory {
             fs::remove_dir_all(&staging).map_err(io_error_at(&staging))?;
         }
 
-        Self::new(&staging).create_from_text(&read(&self.directory.join(CHAIN_FILE))?)?;
+        Self::new(&staging).create_from_text(&read_text_file(&self.directory.join(CHAIN_FILE))?)?;
         for path in self.validator_files()? {
             let name = path.file_name().unwrap_or_default();
-            write_new(
+            write_new_file(
                 &staging.join(VALIDATORS_DIR).join(name),
-                &read(&path)?,
+                &read_text_file(&path)?,
                 0o644,
             )?;
         }
@@ -189,15 +191,15 @@ impl GenesisDirectory {
 
         let mut validators = BTreeMap::new();
         for path in self.validator_files()? {
-            let file: ValidatorFile =
-                toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))?;
+            let file: ValidatorFile = toml::from_str(&read_text_file(&path)?)
+                .map_err(|e| malformed_file_error(&path, e))?;
             let signature = file.signature.0.try_into().unwrap_or([0; 64]);
             if !Zip215.check(
                 &file.key.0,
                 &chain.signing_digest(&sections, &file.address),
                 &signature,
             ) {
-                return Err(malformed(
+                return Err(malformed_file_error(
                     &path,
                     "the signature does not match this chain.toml, address and key",
                 )
@@ -215,7 +217,7 @@ impl GenesisDirectory {
 
         let genesis = Genesis {
             validators: validators.into_values().collect(),
-            ..chain.genesis()
+            ..chain.genesis_without_validators()
         };
         genesis.check()?;
         Ok(genesis)

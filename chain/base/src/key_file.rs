@@ -12,7 +12,7 @@ use wmall_ledger::{AccountId, Signed, Transaction, Unsigned, parse_key};
 use wmall_rbft::{Ed25519Signer, PublicKey, Signer};
 
 use crate::encoded::Hex;
-use crate::files::{FileError, io_error_at, malformed, read_key, write_new};
+use crate::files::{FileError, io_error_at, malformed_file_error, read_key, write_new_file};
 
 const FILE_HEADER: &str = "wmall ed25519 secret key v1";
 /// Permission bits that must be clear on a key file: all group and world access.
@@ -62,7 +62,7 @@ impl KeyFile {
             })
             != 0
         {
-            return Err(malformed(
+            return Err(malformed_file_error(
                 path,
                 "other users can access this key file; restrict it with `chmod 600`",
             ));
@@ -72,7 +72,7 @@ impl KeyFile {
         if text.starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----") {
             let why = "this key is encrypted, as in a wallet's keystore; `wmall chain key import FILE OUT` writes a key file \
                        for it, and `wmall wallet open --keystore FILE` opens it";
-            return Err(malformed(path, why));
+            return Err(malformed_file_error(path, why));
         }
 
         let mut lines = text.lines();
@@ -81,7 +81,9 @@ impl KeyFile {
             _ => None,
         };
         seed.map(|Hex(seed)| Self::of_seed(seed))
-            .ok_or_else(|| malformed(path, "not a key file; `wmall chain key new` creates one"))?
+            .ok_or_else(|| {
+                malformed_file_error(path, "not a key file; `wmall chain key new` creates one")
+            })?
             .with_metadata_lines(path, lines)
     }
 
@@ -97,7 +99,7 @@ impl KeyFile {
             Hex(self.seed()),
             self.account_line()
         );
-        write_new(path, &text, 0o600)
+        write_new_file(path, &text, 0o600)
     }
 
     /// Returns the key with these 32 secret bytes.
@@ -212,11 +214,15 @@ impl KeyFile {
         for line in lines {
             match Vec::from_iter(line.split_whitespace())[..] {
                 ["account", address] => {
-                    self.account = Some(address.parse().map_err(|why| malformed(path, why))?)
+                    self.account = Some(
+                        address
+                            .parse()
+                            .map_err(|why| malformed_file_error(path, why))?,
+                    )
                 }
                 ["previous", seed] => self.previous.push(
                     seed.parse::<Hex>()
-                        .map_err(|_| malformed(path, "a previous key is damaged"))?
+                        .map_err(|_| malformed_file_error(path, "a previous key is damaged"))?
                         .0,
                 ),
                 _ => {}

@@ -8,11 +8,11 @@ use pkcs8::spki::AlgorithmIdentifierRef;
 use pkcs8::{EncryptedPrivateKeyInfo, ObjectIdentifier, PrivateKeyInfo, SecretDocument};
 use rand_core::OsRng;
 
-use crate::files::{FileError, malformed, read_key, write_new};
+use crate::files::{FileError, malformed_file_error, read_key, write_new_file};
 use crate::key_file::KeyFile;
 
 /// Object identifier of Ed25519 (RFC 8410).
-const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
+const ED25519_OID: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 /// DER header that precedes the key: an OCTET STRING of 32 bytes.
 const OCTET_STRING_HEADER: [u8; 2] = [4, 32];
 
@@ -32,17 +32,21 @@ impl KeyFile {
     pub fn seal(&self, path: &Path, passphrase: &str) -> Result<(), SealError> {
         let blocks: Result<String, _> = self
             .lineage()
-            .map(|key| key.seal_block(path, passphrase))
+            .map(|key| key.encrypt_to_pem_block(path, passphrase))
             .collect();
-        Ok(write_new(path, &(blocks? + &self.account_line()), 0o600)?)
+        Ok(write_new_file(
+            path,
+            &(blocks? + &self.account_line()),
+            0o600,
+        )?)
     }
 
     /// Encrypts this key, without the keys that it replaced, as one PEM block.
-    fn seal_block(&self, path: &Path, passphrase: &str) -> Result<String, SealError> {
-        let failed = |why: &dyn std::fmt::Display| malformed(path, why);
+    fn encrypt_to_pem_block(&self, path: &Path, passphrase: &str) -> Result<String, SealError> {
+        let failed = |why: &dyn std::fmt::Display| malformed_file_error(path, why);
         let key = [&OCTET_STRING_HEADER[..], &self.seed()].concat();
         let algorithm = AlgorithmIdentifierRef {
-            oid: ED25519,
+            oid: ED25519_OID,
             parameters: None,
         };
 
@@ -55,20 +59,20 @@ impl KeyFile {
 
     /// Reads an encrypted PKCS#8 key written by [`KeyFile::seal`] or by another tool.
     pub fn unseal(path: &Path, passphrase: &str) -> Result<Self, SealError> {
-        const END: &str = "-----END ENCRYPTED PRIVATE KEY-----";
+        const PEM_END_LINE: &str = "-----END ENCRYPTED PRIVATE KEY-----";
         let text = read_key(path)?;
-        let mut blocks = text.split_inclusive(END).map(str::trim);
-        let mut key = Self::unseal_block(path, blocks.next().unwrap_or_default(), passphrase)?;
+        let mut blocks = text.split_inclusive(PEM_END_LINE).map(str::trim);
+        let mut key = Self::decrypt_pem_block(path, blocks.next().unwrap_or_default(), passphrase)?;
 
-        for block in blocks.filter(|block| block.ends_with(END)) {
+        for block in blocks.filter(|block| block.ends_with(PEM_END_LINE)) {
             key.previous
-                .push(Self::unseal_block(path, block, passphrase)?.seed());
+                .push(Self::decrypt_pem_block(path, block, passphrase)?.seed());
         }
         Ok(key.with_metadata_lines(path, text.lines())?)
     }
 
-    fn unseal_block(path: &Path, text: &str, passphrase: &str) -> Result<Self, SealError> {
-        let wrong_format = || malformed(path, "not a passphrase-encrypted Ed25519 key");
+    fn decrypt_pem_block(path: &Path, text: &str, passphrase: &str) -> Result<Self, SealError> {
+        let wrong_format = || malformed_file_error(path, "not a passphrase-encrypted Ed25519 key");
         let (label, sealed) = SecretDocument::from_pem(text).map_err(|_| wrong_format())?;
         EncryptedPrivateKeyInfo::validate_pem_label(label).map_err(|_| wrong_format())?;
         let sealed =
@@ -81,7 +85,7 @@ impl KeyFile {
         let seed = key
             .private_key
             .strip_prefix(&OCTET_STRING_HEADER)
-            .filter(|_| key.algorithm.oid == ED25519);
+            .filter(|_| key.algorithm.oid == ED25519_OID);
         let seed = seed
             .and_then(|seed| <[u8; 32]>::try_from(seed).ok())
             .ok_or_else(wrong_format)?;

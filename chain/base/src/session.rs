@@ -9,13 +9,13 @@ use crate::key_file::KeyFile;
 /// The HTTP header that carries the proof.
 pub const SESSION_HEADER: &str = "wmall-session";
 
-fn message(chain: Hex) -> [u8; 32] {
+fn session_signing_digest(chain: Hex) -> [u8; 32] {
     blake3::derive_key("wmall 2026 session v1", &chain.0)
 }
 
 /// Returns the header's value: the public key and its signature, in hexadecimal.
 pub fn prove_session(key: &KeyFile, chain: Hex) -> String {
-    let signature = key.signer().sign(&message(chain));
+    let signature = key.signer().sign(&session_signing_digest(chain));
     let proof = [&key.public()[..], &signature[..]].concat();
     proof.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -35,7 +35,7 @@ pub fn verify_session(proof: &str, chain: Hex) -> Option<PublicKey> {
     let signature = Signature::try_from([part(1)?, part(2)?].concat()).ok()?;
 
     Zip215
-        .check(&key, &message(chain), &signature)
+        .check(&key, &session_signing_digest(chain), &signature)
         .then_some(key)
 }
 

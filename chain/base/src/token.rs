@@ -9,7 +9,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use crate::encoded::Hex;
-use crate::files::{FileError, io_error_at, malformed, read};
+use crate::files::{FileError, io_error_at, malformed_file_error, read_text_file};
 use crate::key_file::random_bytes;
 
 use wmall_ledger::AccountId;
@@ -40,7 +40,7 @@ impl TokenRole {
     /// The visitor, holder and staff roles are written before the hash. A release that knows no
     /// roles expects the hash in that position, so it rejects the token instead of letting it see
     /// everything.
-    fn line(self, name: &str, hash: &str) -> String {
+    fn token_file_line(self, name: &str, hash: &str) -> String {
         match self {
             Self::Visitor => format!("{name} visitor {hash}"),
             Self::Holder(account) => format!("{name} holder:{} {hash}", account.address()),
@@ -92,7 +92,7 @@ impl Token {
         let is_valid_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
 
         if !is_valid_name {
-            return Err(malformed(
+            return Err(malformed_file_error(
                 path,
                 format!(
                     "invalid token name {name:?}: use one or more printable ASCII characters without spaces"
@@ -110,12 +110,12 @@ impl Token {
 
         // The lock serialises concurrent callers, so that none overwrites another's line.
         file.lock().map_err(io_error_at(path))?;
-        let known = read(path)?;
+        let known = read_text_file(path)?;
         if known
             .lines()
             .any(|line| line.split_whitespace().next() == Some(name))
         {
-            return Err(malformed(
+            return Err(malformed_file_error(
                 path,
                 format!("{name} already has a token; remove its line from this file first"),
             ));
@@ -127,7 +127,7 @@ impl Token {
         } else {
             "\n"
         };
-        let line = format!("{start}{}\n", role.line(name, &token.hash()));
+        let line = format!("{start}{}\n", role.token_file_line(name, &token.hash()));
 
         // Append instead of rewriting, so that a crash leaves the other tokens intact. The new line
         // must use the file's encoding, which a byte order mark indicates.
@@ -178,7 +178,7 @@ mod tests {
         let one = Token::add_to(&path, "wallet", false).unwrap();
         let other = Token::add_to(&path, "pager", true).unwrap();
 
-        let text = read(&path).unwrap();
+        let text = read_text_file(&path).unwrap();
         assert_eq!(
             text,
             format!("wallet {}\npager {} operator\n", one.hash(), other.hash())
@@ -204,7 +204,7 @@ mod tests {
             std::fs::write(&path, before).unwrap();
             let line = format!("b {}", Token::add_to(&path, "b", false).unwrap().hash());
             assert_eq!(
-                read(&path).unwrap().lines().collect::<Vec<_>>(),
+                read_text_file(&path).unwrap().lines().collect::<Vec<_>>(),
                 ["a 1", &line]
             );
             assert!(std::fs::read(&path).unwrap().starts_with(before));

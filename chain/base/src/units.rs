@@ -35,7 +35,7 @@ fn read_size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error
 /// releases.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct WrittenRule {
+pub(crate) struct RawArchiveRule {
     #[serde(with = "human::size")]
     pub(crate) segment_bytes: u64,
     pub(crate) segment_blocks: u64,
@@ -44,7 +44,7 @@ pub(crate) struct WrittenRule {
     pub(crate) snapshot_blocks: u64,
 }
 
-impl WrittenRule {
+impl RawArchiveRule {
     /// Returns the segment age limit in milliseconds.
     pub(crate) fn age_ms(&self) -> Result<u64, String> {
         match (&self.segment_age, self.segment_ms) {

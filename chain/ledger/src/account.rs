@@ -52,7 +52,7 @@ impl Account {
     }
 
     /// Creates an account whose id is not derived from a key, such as the council's.
-    pub(crate) fn shared(
+    pub(crate) fn with_id_and_keys(
         id: AccountId,
         keys: Vec<PublicKey>,
         threshold: u8,
@@ -142,7 +142,7 @@ impl Holding {
 
     /// Decodes a state entry as a holding, or returns `None` if it is another kind of entry. A
     /// holding is recognised by the second half of `key`, which is derived from its asset id.
-    pub(crate) fn stored_at(key: &Key, value: &[u8]) -> Option<Self> {
+    pub(crate) fn from_state_entry(key: &Key, value: &[u8]) -> Option<Self> {
         let found: Self = decode(value).ok()?;
         let expected_key = keys::holding(&AccountId([0; 32]), found.asset);
         (expected_key.get(16..) == key.get(16..)).then_some(found)

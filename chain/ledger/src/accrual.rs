@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use wmall_rbft::Time;
 
 use crate::ids::{AccountId, AssetId};
-use crate::module_account::intake;
+use crate::module_account::accepted_payments;
 use crate::money;
 use crate::rules::Rule;
 use crate::state::Overlay;
@@ -62,7 +62,7 @@ pub struct Share {
 impl Stream {
     /// Releases to the holders the part of the pending income that is due by `now`. If nobody holds
     /// a balance that earns income, the income stays pending for the next funding.
-    pub(crate) fn advance(&mut self, now: Time) {
+    pub(crate) fn release_income_until(&mut self, now: Time) {
         let elapsed = now.0.min(self.until_ms).saturating_sub(self.from_ms);
         let share = u128::from(self.pending).saturating_mul(elapsed.into());
         let released = share
@@ -77,13 +77,13 @@ impl Stream {
     }
 
     /// Returns whether the account's balance is excluded from earning income.
-    pub(crate) fn is_idle(&self, state: &Overlay<'_>, account: &AccountId) -> bool {
-        self.idle.contains(&account.prefix()) || intake(state, account).is_some()
+    pub(crate) fn is_excluded_from_income(&self, state: &Overlay<'_>, account: &AccountId) -> bool {
+        self.idle.contains(&account.prefix()) || accepted_payments(state, account).is_some()
     }
 
     /// Returns `share` with the income added that its holder has earned since the share was stored.
     /// The holder's `balance` must not have changed in that time.
-    pub(crate) fn settled(&self, share: Option<Share>, balance: u64) -> Share {
+    pub(crate) fn with_accrued_income(&self, share: Option<Share>, balance: u64) -> Share {
         let share = share.unwrap_or_default();
         let units = u128::from(balance.saturating_add(share.deposited));
         let earned = units.saturating_mul(self.index.wrapping_sub(share.index));
@@ -96,8 +96,8 @@ impl Stream {
 
     /// Loads an account's share, and adds the income that the stream has released to the account
     /// since the share was stored.
-    pub(crate) fn share(&self, state: &Overlay<'_>, account: &AccountId) -> Share {
-        self.settled(
+    pub(crate) fn current_share_of(&self, state: &Overlay<'_>, account: &AccountId) -> Share {
+        self.with_accrued_income(
             state.get(&SHARES, &account.prefix()),
             money::holding(state, account, self.asset).balance,
         )
@@ -118,7 +118,7 @@ impl Share {
 ///
 /// Must be called just before `units` of an asset move between the accounts. An issue has no
 /// `from`, and a burn no `to`. If the move then fails, the caller must discard the changes.
-pub(crate) fn before_move(
+pub(crate) fn accrue_before_balance_change(
     state: &mut Overlay<'_>,
     protocol: u16,
     now: Time,
@@ -136,11 +136,15 @@ pub(crate) fn before_move(
         return;
     };
 
-    stream.advance(now);
-    let [from, to] =
-        [from, to].map(|account| account.filter(|account| !stream.is_idle(state, account)));
+    stream.release_income_until(now);
+    let [from, to] = [from, to]
+        .map(|account| account.filter(|account| !stream.is_excluded_from_income(state, account)));
     for account in from.into_iter().chain(to) {
-        state.put(&SHARES, &account.prefix(), &stream.share(state, account));
+        state.put(
+            &SHARES,
+            &account.prefix(),
+            &stream.current_share_of(state, account),
+        );
     }
 
     stream.earning = stream
@@ -152,7 +156,12 @@ pub(crate) fn before_move(
 
 /// Stops a module's account from earning income, by adding it to `Stream::idle`. Does nothing
 /// unless `asset` is the asset whose holders earn income.
-pub(crate) fn exclude(state: &mut Overlay<'_>, now: Time, account: &AccountId, asset: AssetId) {
+pub(crate) fn exclude_from_income(
+    state: &mut Overlay<'_>,
+    now: Time,
+    account: &AccountId,
+    asset: AssetId,
+) {
     let is_earning = state
         .get(&STREAM, &())
         .is_some_and(|stream| stream.asset == asset);
@@ -173,13 +182,13 @@ pub(crate) fn stop_earning(
 ) -> Option<Stream> {
     let mut stream = state
         .get(&STREAM, &())
-        .filter(|stream| !stream.is_idle(state, account))?;
+        .filter(|stream| !stream.is_excluded_from_income(state, account))?;
     let balance = money::holding(state, account, stream.asset).balance;
 
-    stream.advance(now);
+    stream.release_income_until(now);
     stream.pending = stream
         .pending
-        .saturating_add(stream.share(state, account).take_whole_units());
+        .saturating_add(stream.current_share_of(state, account).take_whole_units());
     stream.earning = stream.earning.saturating_sub(balance);
 
     state.remove(SHARES.key(&account.prefix()));

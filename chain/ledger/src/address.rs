@@ -36,7 +36,7 @@ fn encode_bech32m(prefix: Hrp, bytes: &[u8; 32]) -> String {
 }
 
 /// Decodes bech32m or hexadecimal text into its prefix and bytes. Hexadecimal text has no prefix.
-fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
+fn parse_bech32m_or_hex(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
     let trimmed = text.trim();
     let lower = text.trim().to_ascii_lowercase();
     if !lower.starts_with(ACCOUNT_PREFIX.as_str()) {
@@ -77,7 +77,7 @@ impl FromStr for AccountId {
     type Err = BadAddress;
 
     fn from_str(text: &str) -> Result<Self, BadAddress> {
-        match parse(text)? {
+        match parse_bech32m_or_hex(text)? {
             (Some(prefix), key) if prefix == KEY_PREFIX => {
                 Err(BadAddress::KeyAsAccount(Self::of(&key)))
             }
@@ -97,7 +97,7 @@ pub fn show_key(key: &PublicKey) -> String {
 ///
 /// Returns [`BadAddress`] if the text is mistyped, or is an account's address.
 pub fn parse_key(text: &str) -> Result<PublicKey, BadAddress> {
-    match parse(text)? {
+    match parse_bech32m_or_hex(text)? {
         (Some(prefix), _) if prefix == ACCOUNT_PREFIX => Err(BadAddress::AccountAsKey),
         (_, key) => Ok(key),
     }

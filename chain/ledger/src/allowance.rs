@@ -28,10 +28,10 @@ pub const WORK_UNIT: u64 = 32 << 10;
 /// each day.
 pub const MAX_EXEMPTIONS: u8 = 16;
 /// The maximum cost, in allowance units, of a transaction that uses a daily exemption.
-pub(crate) const EXEMPT_UNITS: u64 = 16;
+pub(crate) const MAX_UNITS_PER_EXEMPTION: u64 = 16;
 /// The maximum number of allowance units that a payer without a permit gives to each account that
 /// its transaction creates or appoints to a role.
-const MAX_SHARE: u64 = 32;
+const MAX_UNITS_SHARED_PER_ACCOUNT: u64 = 32;
 
 /// The parameter that sets how many units an account's allowance has when it is full.
 pub const ALLOWANCE: ModuleParameter = ModuleParameter {
@@ -69,14 +69,14 @@ pub(crate) struct Allowance {
 impl Allowance {
     /// Loads an account's allowance. Returns `None` for an account that has never received
     /// anything.
-    pub(crate) fn of(state: &Overlay<'_>, account: &AccountId) -> Option<Self> {
+    pub(crate) fn load(state: &Overlay<'_>, account: &AccountId) -> Option<Self> {
         let full = || Self {
             left: ALLOWANCE.current_value(state),
             ..Self::default()
         };
         state
             .get(&ALLOWANCES, &account.prefix())
-            .or_else(|| state.had_account(account).then(full))
+            .or_else(|| state.account_existed_before_transaction(account).then(full))
     }
 
     /// Returns the allowance after a transaction that costs `units`.
@@ -93,7 +93,9 @@ impl Allowance {
             _ if units == 0 => Ok(self),
             Exemption::Always => Ok(self),
             Exemption::Daily
-                if self.left < units && units <= EXEMPT_UNITS && exempted < MAX_EXEMPTIONS =>
+                if self.left < units
+                    && units <= MAX_UNITS_PER_EXEMPTION
+                    && exempted < MAX_EXEMPTIONS =>
             {
                 Ok(Self {
                     day,
@@ -121,11 +123,15 @@ impl Allowance {
     ///
     /// A new account gets a table entry even if it receives zero units, because an account without
     /// an entry counts as having a full allowance.
-    pub(crate) fn share(&mut self, state: &mut Overlay<'_>, appointed: &[AccountId]) {
+    pub(crate) fn share_with_new_accounts(
+        &mut self,
+        state: &mut Overlay<'_>,
+        appointed: &[AccountId],
+    ) {
         let newcomers = state.new_accounts();
         for account in newcomers.iter().chain(appointed) {
-            let units = MAX_SHARE.min(self.left / 2);
-            if Self::of(state, account).is_none() && (units > 0 || newcomers.contains(account)) {
+            let units = MAX_UNITS_SHARED_PER_ACCOUNT.min(self.left / 2);
+            if Self::load(state, account).is_none() && (units > 0 || newcomers.contains(account)) {
                 self.left = self.left.saturating_sub(units);
                 Self {
                     left: units,
@@ -138,8 +144,8 @@ impl Allowance {
 }
 
 /// Raises an account's allowance to `units`, and returns the increase.
-pub(crate) fn raise(state: &mut Overlay<'_>, account: &AccountId, units: u64) -> u64 {
-    let before = Allowance::of(state, account).unwrap_or_default();
+pub(crate) fn raise_allowance_to(state: &mut Overlay<'_>, account: &AccountId, units: u64) -> u64 {
+    let before = Allowance::load(state, account).unwrap_or_default();
     if before.left < units {
         Allowance {
             left: units,
@@ -151,7 +157,11 @@ pub(crate) fn raise(state: &mut Overlay<'_>, account: &AccountId, units: u64) ->
 }
 
 /// Refills the allowances of the accounts that a transaction has paid or appointed.
-pub(crate) fn refill(state: &mut Overlay<'_>, events: &[Event], appointed: &[AccountId]) {
+pub(crate) fn refill_recipient_allowances(
+    state: &mut Overlay<'_>,
+    events: &[Event],
+    appointed: &[AccountId],
+) {
     let payee = |event| match event {
         LedgerEvent::Transfer { to, .. } | LedgerEvent::Issue { to, .. } => Some(to),
         _ => None,
@@ -161,6 +171,6 @@ pub(crate) fn refill(state: &mut Overlay<'_>, events: &[Event], appointed: &[Acc
     payees.retain(|payee| state.get(&ALLOWANCES, &payee.prefix()).is_some());
 
     for account in payees.iter().chain(appointed) {
-        raise(state, account, ALLOWANCE.current_value(state));
+        raise_allowance_to(state, account, ALLOWANCE.current_value(state));
     }
 }

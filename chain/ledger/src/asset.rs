@@ -32,7 +32,7 @@ pub const SYMBOLS: Table<String, AssetId> = Table::new(0, "symbols");
 /// The frozen accounts of each asset, by [`AccountId::prefix`].
 pub const FROZEN: Table<(AssetId, [u8; 16]), ()> = Table::new(0, "frozen");
 /// The module that may take back the units of an asset from their holders.
-pub(crate) const RECLAIMERS: Table<AssetId, u16> = Table::new(0, "reclaimers");
+pub(crate) const RECLAIMING_MODULE_BY_ASSET: Table<AssetId, u16> = Table::new(0, "reclaimers");
 
 /// The properties of an asset that never change. The ledger enforces them for all modules.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]

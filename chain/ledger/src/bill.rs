@@ -34,7 +34,7 @@ pub(crate) fn lacks_permit(
 
 /// Converts the cost of verifying a proof, as `Runtime::proof_weight` reports it, into allowance
 /// units: this much weight costs one unit.
-const WEIGHT_PER_UNIT: u32 = 8;
+const PROOF_WEIGHT_PER_ALLOWANCE_UNIT: u32 = 8;
 
 /// The fee schedule that applies to a transaction, and its minimum fee.
 #[derive(Clone, Copy)]
@@ -78,7 +78,7 @@ impl<'a> TransactionBill<'a> {
         let lacks_permit =
             price.is_some_and(|price| lacks_permit(state, &rules, &payer, price.min_fee));
         let allowance = if lacks_permit && rules.has_allowances() {
-            Allowance::of(state, &payer)
+            Allowance::load(state, &payer)
         } else {
             None
         };
@@ -105,7 +105,7 @@ impl<'a> TransactionBill<'a> {
             .unwrap_or(u64::MAX);
 
         let proof_units = allowance.map_or(0, |_| {
-            (runtime.proof_weight(&unsigned.body) / WEIGHT_PER_UNIT).into()
+            (runtime.proof_weight(&unsigned.body) / PROOF_WEIGHT_PER_ALLOWANCE_UNIT).into()
         });
 
         Self {
@@ -125,7 +125,7 @@ impl<'a> TransactionBill<'a> {
 
     /// Returns whether a block must skip the transaction for lack of a permit. `is_new` is true for
     /// the sender's first transaction.
-    pub(crate) fn is_barred(&self, is_new: bool) -> bool {
+    pub(crate) fn must_skip_for_missing_permit(&self, is_new: bool) -> bool {
         let may_add_sender = self
             .allowance
             .is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
@@ -161,15 +161,15 @@ impl<'a> TransactionBill<'a> {
 
     /// Returns the most work (metered execution cost) that the payer can pay for. On a chain that
     /// charges fees only for new state keys, work is free, so the payer's allowance sets the limit.
-    pub(crate) fn max_work(&self) -> u64 {
+    pub(crate) fn max_affordable_work(&self) -> u64 {
         let limited = self.allowance.filter(|own| {
             self.allowance_after(*own, TRANSACTION_WORK / WORK_UNIT)
                 .is_err()
         });
         let units = limited.map_or(self.affordable_work_units, |own| {
             own.left.max(
-                self.allowance_after(own, allowance::EXEMPT_UNITS)
-                    .map_or(0, |_| allowance::EXEMPT_UNITS),
+                self.allowance_after(own, allowance::MAX_UNITS_PER_EXEMPTION)
+                    .map_or(0, |_| allowance::MAX_UNITS_PER_EXEMPTION),
             )
         });
         units
@@ -180,7 +180,7 @@ impl<'a> TransactionBill<'a> {
 
     /// Returns why the payer cannot pay for `work`, or `None` if it can.
     pub(crate) fn skip_reason_for_work(&self, work: u64) -> Option<Skipped> {
-        (work > self.max_work()).then(|| match self.allowance {
+        (work > self.max_affordable_work()).then(|| match self.allowance {
             Some(_) => Skipped::NotPermitted,
             None => Skipped::CannotPay {
                 fee: self.price.min_fee.saturating_add(self.fee_for_work(work)),
@@ -193,20 +193,20 @@ impl<'a> TransactionBill<'a> {
     }
 
     /// Shares the payer's remaining allowance with new and appointed accounts, and stores the rest.
-    fn use_allowance(
+    fn share_and_save_allowance(
         &self,
         state: &mut Overlay<'_>,
         mut after: Allowance,
         appointed: &[AccountId],
     ) {
-        after.share(state, appointed);
+        after.share_with_new_accounts(state, appointed);
         if Some(after) != self.allowance {
             after.save(state, &self.payer);
         }
     }
 
     /// Updates the allowances after a module has run. Returns the fee and the events, or the result code.
-    pub(crate) fn settle(
+    pub(crate) fn charge_for_outcome(
         &self,
         state: &mut Overlay<'_>,
         outcome: ModuleOutcome,
@@ -220,7 +220,7 @@ impl<'a> TransactionBill<'a> {
             None => FEE_TOO_LOW,
         })?;
 
-        let leaves = state.new_leaves();
+        let leaves = state.new_key_count();
         let work = outcome.work / WORK_UNIT;
         let fee = self
             .price
@@ -232,7 +232,7 @@ impl<'a> TransactionBill<'a> {
             _ if fee > self.unsigned.max_fee => return Err(FEE_TOO_LOW),
             _ if fee > 0 || !self.lacks_permit => {
                 if self.rules.has_allowances() {
-                    allowance::refill(state, &events, &outcome.appointed);
+                    allowance::refill_recipient_allowances(state, &events, &outcome.appointed);
                 }
             }
             Some(before) => {
@@ -242,7 +242,7 @@ impl<'a> TransactionBill<'a> {
                         leaves.saturating_add(work).saturating_add(self.proof_units),
                     )
                     .map_err(|fault| fault as u16)?;
-                self.use_allowance(state, after, &outcome.appointed);
+                self.share_and_save_allowance(state, after, &outcome.appointed);
             }
             None if leaves == 0 => {}
             None if !Rule::Allowances.is_active(self.rules.protocol)
@@ -253,13 +253,13 @@ impl<'a> TransactionBill<'a> {
     }
 
     /// Charges the work of a failed transaction, and returns its fee.
-    pub(crate) fn settle_failure(&self, state: &mut Overlay<'_>, work: u64) -> u64 {
+    pub(crate) fn charge_for_failure(&self, state: &mut Overlay<'_>, work: u64) -> u64 {
         if let Some(before) = self.allowance {
             let units = state
-                .new_leaves()
+                .new_key_count()
                 .saturating_add(work / WORK_UNIT)
                 .saturating_add(self.proof_units);
-            self.use_allowance(
+            self.share_and_save_allowance(
                 state,
                 self.allowance_after(before, units)
                     .unwrap_or(before.emptied()),

@@ -5,7 +5,7 @@ use wmall_rbft::{Digest, Epoch, Sequence, Time};
 
 use crate::codec::encode;
 use crate::fault::Fault;
-use crate::history::root;
+use crate::history::merkle_root;
 use crate::ids::TransactionId;
 use crate::transaction::Transaction;
 
@@ -58,7 +58,7 @@ impl Header {
 
     /// Whether `ids` are exactly the transactions that have a receipt in this block, in order.
     pub fn lists(&self, ids: &[Digest]) -> bool {
-        ids.len() as u64 == u64::from(self.count) && root(ids) == self.transactions
+        ids.len() as u64 == u64::from(self.count) && merkle_root(ids) == self.transactions
     }
 }
 
@@ -113,8 +113,8 @@ impl ReceiptRoots {
             .unzip();
         Self {
             count: ids.len() as u32,
-            transactions: root(&ids),
-            receipts: root(&hashes),
+            transactions: merkle_root(&ids),
+            receipts: merkle_root(&hashes),
         }
     }
 }

@@ -51,15 +51,15 @@ impl Checkpoint {
         (root, leaves): (Digest, u64),
     ) -> Result<Self, StateError> {
         let state = Overlay::new(state);
-        let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
+        let mut history: Frontier = state.read(&keys::block_history_key()).unwrap_or_default();
         history.push(&header.hash());
 
         let Seats {
             keys: validators,
             next,
             ..
-        } = Seats::of(&state);
-        let parameters = Parameters::of(&state);
+        } = Seats::load(&state);
+        let parameters = Parameters::load(&state);
         state.finish()?;
 
         Ok(Self {

@@ -9,18 +9,18 @@ use bincode::{BorrowDecode, Decode, Encode};
 
 /// Maximum number of bytes that decoding may allocate for a short input, so that a small message cannot
 /// reserve much memory.
-const LIMIT: usize = 1 << 20;
-const LONG_LIMIT: usize = 256 << 20;
-/// Input size in bytes from which `LONG_LIMIT` applies instead, as for a genesis or a proof of all of an
+const SHORT_INPUT_ALLOCATION_LIMIT: usize = 1 << 20;
+const LONG_INPUT_ALLOCATION_LIMIT: usize = 256 << 20;
+/// Input size in bytes from which `LONG_INPUT_ALLOCATION_LIMIT` applies instead, as for a genesis or a proof of all of an
 /// account's holdings.
-const LONG_INPUT_BYTES: usize = 128 << 10;
+const LONG_INPUT_THRESHOLD_BYTES: usize = 128 << 10;
 
 /// The bytes are not the canonical encoding of the expected type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed: {0}")]
 pub struct Malformed(pub String);
 
-fn config<const LIMIT: usize>() -> Configuration<LittleEndian, Fixint, Limit<LIMIT>> {
+fn bincode_config<const LIMIT: usize>() -> Configuration<LittleEndian, Fixint, Limit<LIMIT>> {
     bincode::config::standard()
         .with_fixed_int_encoding()
         .with_limit::<LIMIT>()
@@ -53,22 +53,32 @@ pub(crate) fn encoded_len<T: Encode>(value: &T) -> usize {
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Malformed> {
     reject_trailing_bytes(
         bytes,
-        match bytes.len() < LONG_INPUT_BYTES {
-            true => bincode::decode_from_slice(bytes, config::<LIMIT>()),
-            false => bincode::decode_from_slice(bytes, config::<LONG_LIMIT>()),
+        match bytes.len() < LONG_INPUT_THRESHOLD_BYTES {
+            true => {
+                bincode::decode_from_slice(bytes, bincode_config::<SHORT_INPUT_ALLOCATION_LIMIT>())
+            }
+            false => {
+                bincode::decode_from_slice(bytes, bincode_config::<LONG_INPUT_ALLOCATION_LIMIT>())
+            }
         },
     )
 }
 
 /// Like `decode`, but the value may borrow from `bytes`.
-pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(
+pub(crate) fn decode_borrowed<'a, T: BorrowDecode<'a, ()>>(
     bytes: &'a [u8],
 ) -> Result<T, Malformed> {
     reject_trailing_bytes(
         bytes,
-        match bytes.len() < LONG_INPUT_BYTES {
-            true => bincode::borrow_decode_from_slice(bytes, config::<LIMIT>()),
-            false => bincode::borrow_decode_from_slice(bytes, config::<LONG_LIMIT>()),
+        match bytes.len() < LONG_INPUT_THRESHOLD_BYTES {
+            true => bincode::borrow_decode_from_slice(
+                bytes,
+                bincode_config::<SHORT_INPUT_ALLOCATION_LIMIT>(),
+            ),
+            false => bincode::borrow_decode_from_slice(
+                bytes,
+                bincode_config::<LONG_INPUT_ALLOCATION_LIMIT>(),
+            ),
         },
     )
 }

@@ -31,7 +31,7 @@ pub fn dry_run(
     };
     let call = ModuleCall {
         module,
-        protocol: BlockRules::of(&state)?.protocol,
+        protocol: BlockRules::load(&state)?.protocol,
         authority: Authority::Account(sender),
         parameters: runtime.parameters(),
         serve: Some(&serve),

@@ -24,17 +24,17 @@ use crate::{keys, protocol};
 pub const DUE_AT_ONCE: usize = 256;
 /// The cap on the time in a schedule key, about the year 10,000. Later times are clamped to it,
 /// which keeps the table's keys in a narrow range.
-const LATEST_MS: u64 = 1 << 48;
+const MAX_SCHEDULE_TIME_MS: u64 = 1 << 48;
 
 /// Scheduled actions by time and serial number.
-const SCHEDULE: Table<Position, DueAction> = Table::new(0, "schedule");
+const USER_SCHEDULE: Table<Position, DueAction> = Table::new(0, "schedule");
 const SYSTEM_SCHEDULE: Table<Position, DueAction> = Table::new(0, "system-schedule");
-/// The users' actions that wait for the end of a freeze, at their positions in [`SCHEDULE`].
-const POSTPONED: Table<Position, DueAction> = Table::new(0, "postponed");
-const LAST_SCHEDULED: Table<(), u64> = Table::new(0, "last-scheduled");
+/// The users' actions that wait for the end of a freeze, at their positions in [`USER_SCHEDULE`].
+const POSTPONED_ACTIONS: Table<Position, DueAction> = Table::new(0, "postponed");
+const LAST_SERIAL_NUMBER: Table<(), u64> = Table::new(0, "last-scheduled");
 /// The latest scheduled actions that failed, oldest first. Needs protocol 4.
 pub const FAILED_ACTIONS: Table<(), Vec<FailedAction>> = Table::new(0, "failed-actions");
-const MAX_FAILED: usize = 32;
+const MAX_RECORDED_FAILURES: usize = 32;
 
 /// A scheduled action that failed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -54,7 +54,7 @@ impl FailedAction {
     pub(crate) fn record(self, state: &mut Overlay<'_>) {
         let mut all = state.get(&FAILED_ACTIONS, &()).unwrap_or_default();
         all.push(self);
-        all.drain(..all.len().saturating_sub(MAX_FAILED));
+        all.drain(..all.len().saturating_sub(MAX_RECORDED_FAILURES));
         state.put(&FAILED_ACTIONS, &(), &all);
     }
 }
@@ -86,11 +86,11 @@ pub enum Priority {
 }
 
 impl Priority {
-    fn table(self) -> Table<Position, DueAction> {
+    fn schedule_table(self) -> Table<Position, DueAction> {
         if self == Self::System {
             SYSTEM_SCHEDULE
         } else {
-            SCHEDULE
+            USER_SCHEDULE
         }
     }
 }
@@ -147,26 +147,28 @@ impl DueAction {
         ChainId(wmall_rbft::Digest(self.chain))
     }
 
-    fn order(&self, other: &Self) -> Ordering {
+    fn cmp_execution_order(&self, other: &Self) -> Ordering {
         (self.at, self.number).cmp(&(other.at, other.number))
     }
 }
 
 impl HeapHeader {
-    fn of(state: &Overlay<'_>) -> Self {
-        state.read(&keys::due_queue()).unwrap_or_default()
+    fn load(state: &Overlay<'_>) -> Self {
+        state
+            .read(&keys::schedule_heap_header_key())
+            .unwrap_or_default()
     }
 
     fn save(self, state: &mut Overlay<'_>) {
         match self.length {
-            0 => state.remove(keys::due_queue()),
-            _ => state.write(keys::due_queue(), &self),
+            0 => state.remove(keys::schedule_heap_header_key()),
+            _ => state.write(keys::schedule_heap_header_key(), &self),
         }
     }
 }
 
-fn position(at: u64, number: u64) -> Position {
-    Position(u128::from(at.min(LATEST_MS)) << 64 | u128::from(number))
+fn schedule_position(at: u64, number: u64) -> Position {
+    Position(u128::from(at.min(MAX_SCHEDULE_TIME_MS)) << 64 | u128::from(number))
 }
 
 /// Returns the schedule key of an action that is identified by a name. An ordinary key is a time
@@ -174,7 +176,7 @@ fn position(at: u64, number: u64) -> Position {
 /// that it cannot equal a real serial number.
 pub(crate) fn named_position(module: u16, at: Time, name: &impl Encode) -> Position {
     let hash = keys::hash_entry(&encode(&(module, name)));
-    position(
+    schedule_position(
         at.0,
         hash.first_chunk().copied().map_or(0, u64::from_le_bytes) | 1 << 63,
     )
@@ -190,7 +192,7 @@ impl ScheduleCursor {
     fn peek(&self, state: &Overlay<'_>) -> Option<(Option<Position>, DueAction)> {
         let is_user = self.priority == Priority::User;
         let heap_head = is_user
-            .then(|| state.read::<DueAction>(&keys::due(0)))
+            .then(|| state.read::<DueAction>(&keys::schedule_heap_entry_key(0)))
             .flatten()
             .map(|due| (None, due));
 
@@ -205,8 +207,8 @@ impl ScheduleCursor {
 
         let table_head = state
             .scan(
-                &self.priority.table(),
-                self.from..=position(u64::MAX, u64::MAX).0,
+                &self.priority.schedule_table(),
+                self.from..=schedule_position(u64::MAX, u64::MAX).0,
                 1,
             )
             .pop();
@@ -225,10 +227,10 @@ impl ScheduleCursor {
     ) -> Option<(Option<Position>, DueAction)> {
         let (in_table, first) = self.peek(state).filter(|(_, first)| first.at <= now)?;
         if let Some(at) = in_table {
-            state.remove(self.priority.table().key(&at));
+            state.remove(self.priority.schedule_table().key(&at));
             self.from = at.0.saturating_add(1);
         } else {
-            remove_root(state);
+            remove_heap_root(state);
         }
         Some((in_table, first))
     }
@@ -238,13 +240,13 @@ impl ScheduleCursor {
     /// committed.
     pub(crate) fn rewind(&mut self, state: &Overlay<'_>) {
         self.from = state
-            .first_written(&self.priority.table())
+            .lowest_written_position(&self.priority.schedule_table())
             .map_or(self.from, |at| at.0.min(self.from));
     }
 }
 
 /// Returns the time of the next scheduled action, if there is one.
-pub(crate) fn next(state: &Overlay<'_>) -> Option<Time> {
+pub(crate) fn next_due_time(state: &Overlay<'_>) -> Option<Time> {
     [Priority::System, Priority::User]
         .into_iter()
         .filter_map(|priority| Some(ScheduleCursor::new(priority).peek(state)?.1.at))
@@ -259,7 +261,7 @@ pub(crate) fn insert(
     place: Option<Position>,
     due: DueAction,
 ) -> Position {
-    insert_into(state, &priority.table(), place, due)
+    insert_into(state, &priority.schedule_table(), place, due)
 }
 
 fn insert_into(
@@ -270,11 +272,11 @@ fn insert_into(
 ) -> Position {
     let place = place.unwrap_or_else(|| {
         due.number = state
-            .get(&LAST_SCHEDULED, &())
+            .get(&LAST_SERIAL_NUMBER, &())
             .unwrap_or(0)
             .saturating_add(1);
-        state.put(&LAST_SCHEDULED, &(), &due.number);
-        position(due.at.0, due.number)
+        state.put(&LAST_SERIAL_NUMBER, &(), &due.number);
+        schedule_position(due.at.0, due.number)
     });
 
     state.put(table, &place, &due);
@@ -288,8 +290,8 @@ pub(crate) fn cancel(
     module: u16,
     at: Position,
 ) -> Option<Vec<u8>> {
-    let postponed = (priority == Priority::User).then_some(POSTPONED);
-    [priority.table()]
+    let postponed = (priority == Priority::User).then_some(POSTPONED_ACTIONS);
+    [priority.schedule_table()]
         .into_iter()
         .chain(postponed)
         .find_map(|table| {
@@ -303,16 +305,16 @@ pub(crate) fn cancel(
 
 /// Keeps a user's action until a freeze is lifted.
 pub(crate) fn postpone(state: &mut Overlay<'_>, place: Option<Position>, due: DueAction) {
-    insert_into(state, &POSTPONED, place, due);
+    insert_into(state, &POSTPONED_ACTIONS, place, due);
 }
 
 /// Moves a page of postponed actions back into the schedule, and returns where the next page
 /// starts. An action that is still blocked by a freeze is postponed again when it runs.
-pub(crate) fn resume(state: &mut Overlay<'_>, from: u128) -> Option<u128> {
-    let page = state.scan(&POSTPONED, from..=u128::MAX, DUE_AT_ONCE);
+pub(crate) fn reschedule_postponed(state: &mut Overlay<'_>, from: u128) -> Option<u128> {
+    let page = state.scan(&POSTPONED_ACTIONS, from..=u128::MAX, DUE_AT_ONCE);
     for (at, due) in &page {
-        state.remove(POSTPONED.key(at));
-        state.put(&SCHEDULE, at, due);
+        state.remove(POSTPONED_ACTIONS.key(at));
+        state.put(&USER_SCHEDULE, at, due);
     }
 
     let (last, _) = page.last().filter(|_| page.len() == DUE_AT_ONCE)?;
@@ -320,8 +322,8 @@ pub(crate) fn resume(state: &mut Overlay<'_>, from: u128) -> Option<u128> {
 }
 
 /// Lists users' actions: up to `max` postponed actions, then up to `max` scheduled actions.
-pub(crate) fn list(state: &Overlay<'_>, max: usize) -> Vec<ScheduledAction> {
-    let all = [POSTPONED, SCHEDULE]
+pub(crate) fn list_user_actions(state: &Overlay<'_>, max: usize) -> Vec<ScheduledAction> {
+    let all = [POSTPONED_ACTIONS, USER_SCHEDULE]
         .into_iter()
         .flat_map(|table| state.scan(&table, 0..=u128::MAX, max));
     all.map(|(_, due)| ScheduledAction {
@@ -334,13 +336,13 @@ pub(crate) fn list(state: &Overlay<'_>, max: usize) -> Vec<ScheduledAction> {
 }
 
 /// Adds an action to the heap.
-pub(crate) fn push(
+pub(crate) fn push_to_heap(
     state: &mut Overlay<'_>,
     at: Time,
     (chain, sender, by): (&ChainId, AccountId, TransactionId),
     body: Body,
 ) {
-    let HeapHeader { length, next } = HeapHeader::of(state);
+    let HeapHeader { length, next } = HeapHeader::load(state);
     let due = DueAction {
         at,
         number: next,
@@ -354,15 +356,15 @@ pub(crate) fn push(
     while place > 0 {
         let parent = place.saturating_sub(1) / 2;
         let Some(other) = state
-            .read::<DueAction>(&keys::due(parent))
-            .filter(|o| o.order(&due).is_gt())
+            .read::<DueAction>(&keys::schedule_heap_entry_key(parent))
+            .filter(|o| o.cmp_execution_order(&due).is_gt())
         else {
             break;
         };
-        state.write(keys::due(place), &other);
+        state.write(keys::schedule_heap_entry_key(place), &other);
         place = parent;
     }
-    state.write(keys::due(place), &due);
+    state.write(keys::schedule_heap_entry_key(place), &due);
 
     HeapHeader {
         length: length.saturating_add(1),
@@ -371,11 +373,11 @@ pub(crate) fn push(
     .save(state);
 }
 
-fn remove_root(state: &mut Overlay<'_>) {
-    let HeapHeader { length, next } = HeapHeader::of(state);
+fn remove_heap_root(state: &mut Overlay<'_>) {
+    let HeapHeader { length, next } = HeapHeader::load(state);
     let end = length.saturating_sub(1);
-    let last: Option<DueAction> = state.read(&keys::due(end));
-    state.remove(keys::due(end));
+    let last: Option<DueAction> = state.read(&keys::schedule_heap_entry_key(end));
+    state.remove(keys::schedule_heap_entry_key(end));
 
     if let Some(last) = last.filter(|_| end > 0) {
         sift_down(state, last, end);
@@ -391,13 +393,18 @@ fn sift_down(state: &mut Overlay<'_>, due: DueAction, length: u64) {
         let below = [left, left.saturating_add(1)]
             .into_iter()
             .filter(|below| *below < length);
-        let below = below.filter_map(|at| Some((at, state.read::<DueAction>(&keys::due(at))?)));
-        match below.min_by(|(_, one), (_, other)| one.order(other)) {
-            Some((at, other)) if other.order(&due).is_lt() => {
-                state.write(keys::due(place), &other);
+        let below = below.filter_map(|at| {
+            Some((
+                at,
+                state.read::<DueAction>(&keys::schedule_heap_entry_key(at))?,
+            ))
+        });
+        match below.min_by(|(_, one), (_, other)| one.cmp_execution_order(other)) {
+            Some((at, other)) if other.cmp_execution_order(&due).is_lt() => {
+                state.write(keys::schedule_heap_entry_key(place), &other);
                 place = at;
             }
-            _ => return state.write(keys::due(place), &due),
+            _ => return state.write(keys::schedule_heap_entry_key(place), &due),
         }
     }
 }
@@ -422,7 +429,7 @@ mod tests {
             let by = (&ChainId(Digest([1; 32])), AccountId([2; 32]), TransactionId([3; 32]));
             let add = |state: &mut Overlay<'_>, expected: &mut BTreeMap<(u64, usize), u8>, n: usize| {
                 let body = Body { module: 1, payload: vec![n as u8] };
-                push(state, Time(times[n]), by, body);
+                push_to_heap(state, Time(times[n]), by, body);
                 expected.insert((times[n], n), n as u8);
             };
 
@@ -435,7 +442,7 @@ mod tests {
             }
 
             (half..times.len()).for_each(|n| add(&mut state, &mut expected, n));
-            prop_assert_eq!(next(&state), expected.keys().next().map(|(at, _)| Time(*at)));
+            prop_assert_eq!(next_due_time(&state), expected.keys().next().map(|(at, _)| Time(*at)));
             while let Some((_, n)) = expected.pop_first() {
                 prop_assert_eq!(ScheduleCursor::new(Priority::User).pop(&mut state, Time(20)).map(|(_, due)| due.body.payload[0]), Some(n));
             }

@@ -84,7 +84,7 @@ impl LedgerEvent {
         (event.module == 0).then(|| decode(&event.data).ok())?
     }
 
-    pub(crate) fn event(&self) -> Event {
+    pub(crate) fn to_event(&self) -> Event {
         Event {
             module: 0,
             topic: String::new(),

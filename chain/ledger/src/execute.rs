@@ -30,7 +30,7 @@ use crate::ids::{AccountId, TransactionId};
 use crate::keys::{self, Key};
 use crate::money::{self, MoneyError, fee_pot};
 use crate::parameters::Parameters;
-use crate::proofs::{BlockProofs, VerifyProofs, weight_of};
+use crate::proofs::{BlockProofs, VerifyProofs, proof_weight_of};
 use crate::protocol::{self, BlockRules};
 use crate::rules::Rule;
 use crate::runtime::Runtime;
@@ -50,10 +50,10 @@ pub const FREE_ACTS: u32 = 64;
 pub const FREE_GOV_ACTS: u32 = 9000;
 /// The largest `gov` payload, in bytes, that may use the [`FREE_GOV_ACTS`] quota. It is large
 /// enough for a roll call answer that lists every validator candidate.
-const MAX_GOV_BYTES: usize = 4096;
+const MAX_FREE_GOV_PAYLOAD_BYTES: usize = 4096;
 
 /// The day of each account's last free transaction in the module `gov`, and its count on that day.
-const GOV_ACTS: Table<AccountId, (u64, u32)> = Table::new(0, "free-gov-acts");
+const FREE_GOV_TRANSACTION_COUNTS: Table<AccountId, (u64, u32)> = Table::new(0, "free-gov-acts");
 
 /// The result of executing a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,10 +98,10 @@ pub fn execute_with(
     block: &Block,
     verify: VerifyProofs<'_>,
 ) -> Result<Executed, StateError> {
-    execute_with_ids(runtime, below, block, &ids_of(block), verify)
+    execute_with_ids(runtime, below, block, &transaction_ids(block), verify)
 }
 
-fn ids_of(block: &Block) -> Vec<TransactionId> {
+fn transaction_ids(block: &Block) -> Vec<TransactionId> {
     block
         .transactions
         .iter()
@@ -118,19 +118,19 @@ pub fn execute_with_ids(
     ids: &[TransactionId],
     verify: VerifyProofs<'_>,
 ) -> Result<Executed, StateError> {
-    debug_assert_eq!(ids, ids_of(block));
+    debug_assert_eq!(ids, transaction_ids(block));
 
     let mut state = Overlay::new(below);
 
     // The state stores the frontier of the block history tree, so the tree can be extended from any snapshot.
-    let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
+    let mut history: Frontier = state.read(&keys::block_history_key()).unwrap_or_default();
     history.push(&block.parent);
-    state.write(keys::history(), &history);
+    state.write(keys::block_history_key(), &history);
 
     enter_epoch(&mut state, block.epoch);
     state.commit();
 
-    let rules = BlockRules::of(&state)?;
+    let rules = BlockRules::load(&state)?;
     let proofs = BlockProofs::verify_batch((runtime, rules.protocol), &block.transactions, verify);
     let mut execution = BlockExecution {
         runtime,
@@ -146,7 +146,7 @@ pub fn execute_with_ids(
     let mut outcomes = Vec::with_capacity(block.transactions.len());
     let mut fees = 0u64;
     for (transaction, &id) in block.transactions.iter().zip(ids) {
-        let outcome = match execution.run(&mut state, transaction, id) {
+        let outcome = match execution.run_transaction(&mut state, transaction, id) {
             Ok(receipt) => {
                 fees = fees.saturating_add(receipt.fee);
                 Outcome::Done(receipt)
@@ -173,8 +173,8 @@ pub fn execute_with_ids(
         state.commit();
     }
 
-    let change = Seats::of(&state).pending_change()?;
-    let wake_at = due::next(&state);
+    let change = Seats::load(&state).pending_change()?;
+    let wake_at = due::next_due_time(&state);
     let writes = state.finish()?;
     debug_assert_eq!(
         supply::unbalanced_assets(below, &writes)?,
@@ -227,7 +227,7 @@ struct BlockExecution<'a> {
 
 impl BlockExecution<'_> {
     /// Runs a module in a new context.
-    fn call(
+    fn call_module(
         &mut self,
         state: &mut Overlay<'_>,
         module: u16,
@@ -277,7 +277,7 @@ impl BlockExecution<'_> {
 
         let asset = self.rules.fees.asset;
         let pot = fee_pot();
-        accrual::before_move(
+        accrual::accrue_before_balance_change(
             state,
             self.rules.protocol,
             self.block.time,
@@ -293,11 +293,11 @@ impl BlockExecution<'_> {
             return Ok(None);
         }
         money::credit(state, &pot, &from, asset, units, Some(id))?;
-        Ok(Some(LedgerEvent::Fee { asset, from, units }.event()))
+        Ok(Some(LedgerEvent::Fee { asset, from, units }.to_event()))
     }
 
     /// Executes one transaction.
-    fn run(
+    fn run_transaction(
         &mut self,
         state: &mut Overlay<'_>,
         transaction: &Transaction,
@@ -317,7 +317,8 @@ impl BlockExecution<'_> {
             authorized_account(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
         }
 
-        let free_counter = next_free_counter(runtime, self.rules.protocol, state, unsigned, now);
+        let free_counter =
+            next_free_transaction_count(runtime, self.rules.protocol, state, unsigned, now);
         if is_suspended(state, &self.rules, unsigned) && free_counter.is_none() {
             return Err(Skipped::Suspended);
         }
@@ -332,7 +333,7 @@ impl BlockExecution<'_> {
 
         // Free system transactions are exempt from the block's work limit, so that nobody can lock
         // out the council by filling every block.
-        let weight = weight_of((runtime, self.rules.protocol), &unsigned.body);
+        let weight = proof_weight_of((runtime, self.rules.protocol), &unsigned.body);
         if self.work >= BLOCK_WORK && free_counter.is_none() || !self.proofs.has_room(weight) {
             return Err(Skipped::BlockFull);
         }
@@ -355,7 +356,7 @@ impl BlockExecution<'_> {
 
         // Check the minimum fee: the cost of consuming the nonce without running the body.
         consume_nonce(state);
-        let added = state.new_leaves();
+        let added = state.new_key_count();
         let is_new = added > 0;
         let min_fee = rule.fee(bytes, added);
         let can_pay =
@@ -369,20 +370,23 @@ impl BlockExecution<'_> {
             .is_none()
             .then_some(TransactionPrice { rule, min_fee });
         let bill = TransactionBill::new(runtime, state, rules, unsigned, now, price);
-        if bill.is_barred(is_new) {
+        if bill.must_skip_for_missing_permit(is_new) {
             return Err(Skipped::NotPermitted);
         }
 
         consume_nonce(state);
         let origin = (ChainId(Digest(unsigned.chain)), unsigned.sender, id);
-        let is_proven = weight == 0 || self.proofs.admit(runtime, unsigned, &id, weight);
+        let is_proven = weight == 0
+            || self
+                .proofs
+                .count_and_verify_proof(runtime, unsigned, &id, weight);
         let authority = Authority::Transaction(transaction);
-        let outcome = self.call(
+        let outcome = self.call_module(
             state,
             unsigned.body.module,
             authority,
             origin,
-            bill.max_work(),
+            bill.max_affordable_work(),
             |context| {
                 if is_proven {
                     runtime.run(transaction, context)
@@ -397,7 +401,7 @@ impl BlockExecution<'_> {
             self.reason = None;
         }
 
-        let code = match bill.settle(state, outcome, bytes) {
+        let code = match bill.charge_for_outcome(state, outcome, bytes) {
             Ok((fee, mut events)) => match self.pay_fee(state, payer, &id, fee) {
                 Ok(paid) => {
                     events.extend(paid);
@@ -417,7 +421,7 @@ impl BlockExecution<'_> {
         // The body failed. Roll it back, and charge the minimum fee and the work, which are known to be payable.
         state.discard();
         consume_nonce(state);
-        let fee = bill.settle_failure(state, work);
+        let fee = bill.charge_for_failure(state, work);
         let events = self
             .pay_fee(state, payer, &id, fee)
             .into_iter()
@@ -457,7 +461,7 @@ pub(crate) fn enter_epoch(state: &mut Overlay<'_>, epoch: Epoch) {
 ///
 /// Returns `None` unless this is a system transaction of a validator or the council, within the
 /// daily quota.
-fn next_free_counter(
+fn next_free_transaction_count(
     runtime: &dyn Runtime,
     protocol: u16,
     state: &Overlay<'_>,
@@ -467,12 +471,14 @@ fn next_free_counter(
     let Unsigned { sender, body, .. } = unsigned;
     (runtime.is_duty(unsigned) && runtime.since(body.module) <= protocol).then_some(())?;
     if *sender != council() {
-        Seats::of(state).key_of(sender)?;
+        Seats::load(state).key_of(sender)?;
     }
 
     let (key, quota) = match body.module {
-        GOV_MODULE if body.payload.len() <= MAX_GOV_BYTES => (GOV_ACTS.key(sender), FREE_GOV_ACTS),
-        _ => (keys::free_acts(sender), FREE_ACTS),
+        GOV_MODULE if body.payload.len() <= MAX_FREE_GOV_PAYLOAD_BYTES => {
+            (FREE_GOV_TRANSACTION_COUNTS.key(sender), FREE_GOV_ACTS)
+        }
+        _ => (keys::free_transaction_count_key(sender), FREE_ACTS),
     };
     let today = now.0 / DAY_MS;
     let before: Option<(u64, u32)> = state.read(&key);

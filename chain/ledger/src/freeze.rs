@@ -24,7 +24,7 @@ pub const FREEZES: Table<AccountId, Freeze> = Table::new(0, "freezes");
 
 /// The assets that cannot move because the account that must honour them is frozen, such as the
 /// loyalty points of a frozen merchant.
-pub(crate) const FROZEN_CLAIMS: Table<AssetId, ()> = Table::new(0, "frozen-claims");
+pub(crate) const ASSETS_OF_FROZEN_ISSUERS: Table<AssetId, ()> = Table::new(0, "frozen-claims");
 
 /// The details of a freeze. Internal and unstable.
 #[doc(hidden)]
@@ -59,5 +59,6 @@ pub(crate) fn is_locked_out(state: &Overlay<'_>, account: &AccountId) -> bool {
 /// Whether a freeze keeps an asset from leaving an account.
 pub(crate) fn blocks_debit(state: &Overlay<'_>, account: &AccountId, asset: AssetId) -> bool {
     let frozen = frozen_accounts(state);
-    frozen.contains(account) || !frozen.is_empty() && state.get(&FROZEN_CLAIMS, &asset).is_some()
+    frozen.contains(account)
+        || !frozen.is_empty() && state.get(&ASSETS_OF_FROZEN_ISSUERS, &asset).is_some()
 }

@@ -18,7 +18,7 @@ use crate::money;
 use crate::parameters::{BadParameters, Parameters};
 use crate::protocol::{
     self, NEWEST_PROTOCOL, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL, PREDECESSORS, PROTOCOL,
-    UPGRADED_FROM,
+    PROTOCOL_BEFORE_UPGRADE,
 };
 use crate::rules::Rule;
 use crate::seats::{REMEMBERED, Seats, is_address};
@@ -245,11 +245,11 @@ impl Genesis {
     /// Returns [`BadGenesis::State`] if `before` cannot be read, and another [`BadGenesis`] if the genesis is
     /// invalid.
     pub fn writes(&self, before: &dyn State) -> Result<Writes, BadGenesis> {
-        Ok(self.overlay(self.protocol(), before)?.finish()?)
+        Ok(self.apply_to_state(self.protocol(), before)?.finish()?)
     }
 
     /// Applies the genesis to `before`, for a first block that runs under `protocol`.
-    pub(crate) fn overlay<'a>(
+    pub(crate) fn apply_to_state<'a>(
         &self,
         protocol: u16,
         before: &'a dyn State,
@@ -290,21 +290,21 @@ impl Genesis {
             predecessors.push(predecessor.chain);
             state.put(&PREDECESSORS, &(), &predecessors);
             if inherited < protocol {
-                state.put(&UPGRADED_FROM, &(), &inherited);
+                state.put(&PROTOCOL_BEFORE_UPGRADE, &(), &inherited);
             }
         }
 
         // A successor does not inherit pending changes, former validator sets or the block history.
         state.remove(NEXT_PROTOCOL.key(&()));
         state.remove(NEXT_MODULE_PARAMETERS.key(&()));
-        let last = Seats::of(&state).epoch.0;
+        let last = Seats::load(&state).epoch.0;
         (last.saturating_sub(REMEMBERED)..=last)
-            .for_each(|epoch| state.remove(keys::former_seats(Epoch(epoch))));
-        state.remove(keys::history());
-        state.remove(keys::next_parameters());
+            .for_each(|epoch| state.remove(keys::former_seats_key(Epoch(epoch))));
+        state.remove(keys::block_history_key());
+        state.remove(keys::next_parameters_key());
 
         state.write(
-            keys::seats(),
+            keys::seats_key(),
             &Seats {
                 epoch: Epoch(0),
                 keys: validators,
@@ -316,27 +316,27 @@ impl Genesis {
             if !is_address(address) {
                 return Err(BadGenesis::Address(address.clone()));
             }
-            state.write(keys::address(key), address);
+            state.write(keys::validator_address_key(key), address);
         }
 
         let Council { keys, threshold } = self.council.clone();
         state.write(
             keys::account(&council()),
-            &Account::shared(council(), keys, threshold)?,
+            &Account::with_id_and_keys(council(), keys, threshold)?,
         );
 
         self.create_assets(&mut state)?;
         self.parameters.check(&state)?;
-        state.write(keys::parameters(), &self.parameters);
+        state.write(keys::parameters_key(), &self.parameters);
 
         state.commit();
         Ok(state)
     }
 
     fn create_assets(&self, state: &mut Overlay<'_>) -> Result<(), BadGenesis> {
-        let known = state.read::<u32>(&keys::asset_count()).unwrap_or(0);
+        let known = state.read::<u32>(&keys::asset_count_key()).unwrap_or(0);
         let count = known.saturating_add(u32::try_from(self.assets.len()).unwrap_or(u32::MAX));
-        state.write(keys::asset_count(), &count);
+        state.write(keys::asset_count_key(), &count);
 
         for (number, first) in (known..count).zip(&self.assets) {
             let id = AssetId(number);

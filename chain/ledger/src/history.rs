@@ -10,7 +10,7 @@ pub fn leaf(hash: &Digest) -> Digest {
     hash_tagged(0, &[hash])
 }
 
-pub(crate) fn hash_inner(left: &Digest, right: &Digest) -> Digest {
+pub(crate) fn hash_inner_node(left: &Digest, right: &Digest) -> Digest {
     hash_tagged(1, &[left, right])
 }
 
@@ -38,13 +38,13 @@ fn split_point(count: usize) -> usize {
 }
 
 /// Returns the Merkle root over `hashes`. The root of an empty list is the hash of the empty string.
-pub(crate) fn root(hashes: &[Digest]) -> Digest {
+pub(crate) fn merkle_root(hashes: &[Digest]) -> Digest {
     match hashes {
         [] => empty_root(),
         [only] => leaf(only),
         many => {
             let (left, right) = many.split_at(split_point(many.len()).min(many.len()));
-            hash_inner(&root(left), &root(right))
+            hash_inner_node(&merkle_root(left), &merkle_root(right))
         }
     }
 }
@@ -92,7 +92,7 @@ impl Frontier {
         // Each trailing 1 bit of the count is a complete subtree of the same size as `peak`, so merge them.
         for _ in 0..self.count.trailing_ones() {
             if let Some(left) = self.peaks.pop() {
-                peak = hash_inner(&left, &peak);
+                peak = hash_inner_node(&left, &peak);
             }
         }
 
@@ -106,7 +106,7 @@ impl Frontier {
         let Some(last) = peaks.next() else {
             return empty_root();
         };
-        peaks.fold(*last, |right, left| hash_inner(left, &right))
+        peaks.fold(*last, |right, left| hash_inner_node(left, &right))
     }
 }
 
@@ -120,8 +120,8 @@ pub fn prove_inclusion(hashes: &[Digest], index: usize) -> Option<Vec<Digest>> {
             let at = split_point(many.len()).min(many.len());
             let (left, right) = many.split_at(at);
             let (mut path, sibling) = match index.checked_sub(at) {
-                None => (prove_inclusion(left, index)?, root(right)),
-                Some(index) => (prove_inclusion(right, index)?, root(left)),
+                None => (prove_inclusion(left, index)?, merkle_root(right)),
+                Some(index) => (prove_inclusion(right, index)?, merkle_root(left)),
             };
             path.push(sibling);
             Some(path)
@@ -149,13 +149,13 @@ pub fn verify_inclusion(
             return false;
         }
         if at & 1 == 1 || at == last {
-            own = hash_inner(sibling, &own);
+            own = hash_inner_node(sibling, &own);
             while at & 1 == 0 && at != 0 {
                 at >>= 1;
                 last >>= 1;
             }
         } else {
-            own = hash_inner(&own, sibling);
+            own = hash_inner_node(&own, sibling);
         }
         at >>= 1;
         last >>= 1;
@@ -169,25 +169,28 @@ pub fn verify_inclusion(
 pub fn prove_consistency(hashes: &[Digest], count: usize) -> Option<Vec<Digest>> {
     (1..=hashes.len())
         .contains(&count)
-        .then(|| subproof(hashes, count, true))
+        .then(|| consistency_subproof(hashes, count, true))
 }
 
 /// SUBPROOF of RFC 9162. `is_known` is true if the first `count` hashes are the whole older list, whose root
 /// the verifier already has.
-fn subproof(hashes: &[Digest], count: usize, is_known: bool) -> Vec<Digest> {
+fn consistency_subproof(hashes: &[Digest], count: usize, is_known: bool) -> Vec<Digest> {
     if count == hashes.len() {
         return if is_known {
             Vec::new()
         } else {
-            vec![root(hashes)]
+            vec![merkle_root(hashes)]
         };
     }
 
     let at = split_point(hashes.len()).min(hashes.len());
     let (left, right) = hashes.split_at(at);
     let (mut path, sibling) = match count.checked_sub(at) {
-        None | Some(0) => (subproof(left, count, is_known), root(right)),
-        Some(rest) => (subproof(right, rest, false), root(left)),
+        None | Some(0) => (
+            consistency_subproof(left, count, is_known),
+            merkle_root(right),
+        ),
+        Some(rest) => (consistency_subproof(right, rest, false), merkle_root(left)),
     };
     path.push(sibling);
     path
@@ -230,14 +233,14 @@ pub fn verify_consistency(
             return false;
         }
         if at & 1 == 1 || at == last {
-            old = hash_inner(sibling, &old);
-            new = hash_inner(sibling, &new);
+            old = hash_inner_node(sibling, &old);
+            new = hash_inner_node(sibling, &new);
             while at & 1 == 0 && at != 0 {
                 at >>= 1;
                 last >>= 1;
             }
         } else {
-            new = hash_inner(&new, sibling);
+            new = hash_inner_node(&new, sibling);
         }
         at >>= 1;
         last >>= 1;
@@ -254,14 +257,14 @@ mod tests {
     fn inclusion_proofs_verify_against_frontier_root() {
         let hashes: Vec<Digest> = (0..70u8).map(|i| Digest([i; 32])).collect();
         let mut frontier = Frontier::default();
-        assert_eq!(frontier.root(), root(&[]));
+        assert_eq!(frontier.root(), merkle_root(&[]));
 
         for (i, hash) in hashes.iter().enumerate() {
             frontier.push(hash);
             let so_far = &hashes[..=i];
             assert_eq!(
                 (frontier.count(), frontier.root()),
-                (i as u64 + 1, root(so_far))
+                (i as u64 + 1, merkle_root(so_far))
             );
 
             for (index, hash) in so_far.iter().enumerate() {
@@ -297,14 +300,14 @@ mod tests {
             let all = &hashes[..second];
             for first in 1..=second {
                 let path = prove_consistency(all, first).unwrap();
-                let old = root(&all[..first]);
-                let new = root(all);
+                let old = merkle_root(&all[..first]);
+                let new = merkle_root(all);
                 let check = |old: &Digest, new: &Digest, path: &[Digest]| {
                     verify_consistency((first as u64, old), (second as u64, new), path)
                 };
                 assert!(check(&old, &new, &path), "{first} of {second}");
 
-                let other = root(&changed[..first]);
+                let other = merkle_root(&changed[..first]);
                 assert!(!check(&other, &new, &path) && !check(&old, &other, &path));
                 let longer = [&path[..], &[new]].concat();
                 assert!(!check(&old, &new, &longer));

@@ -11,9 +11,9 @@ use crate::table::{Position, Table};
 
 /// The open holds, by id. Ids count up from 1.
 pub const HOLDS: Table<Position, Hold> = Table::new(0, "holds");
-pub(crate) const LAST_HOLD: Table<(), u64> = Table::new(0, "last-hold");
+pub(crate) const LAST_HOLD_ID: Table<(), u64> = Table::new(0, "last-hold");
 
-pub(crate) const HOLDS_ACCOUNT: &str = "holds";
+pub(crate) const HOLDS_ACCOUNT_NAME: &str = "holds";
 
 /// What a hold reserves, and for whom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -44,5 +44,5 @@ pub struct Hold {
 
 /// Returns the escrow account in which the ledger keeps the funds of all open holds.
 pub fn held() -> AccountId {
-    pot(0, HOLDS_ACCOUNT)
+    pot(0, HOLDS_ACCOUNT_NAME)
 }

@@ -38,7 +38,7 @@ enum NumberOrText {
 }
 
 impl NumberOrText {
-    fn number<E: serde::de::Error>(self) -> Result<u64, E> {
+    fn into_u64<E: serde::de::Error>(self) -> Result<u64, E> {
         match self {
             Self::Number(number) => Ok(number),
             Self::Text(text) => text.parse().map_err(E::custom),
@@ -56,7 +56,7 @@ mod functions {
         }
 
         pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-            NumberOrText::deserialize(from)?.number()
+            NumberOrText::deserialize(from)?.into_u64()
         }
     }
 
@@ -67,7 +67,7 @@ mod functions {
 
         pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
             Option::<NumberOrText>::deserialize(from)?
-                .map(NumberOrText::number)
+                .map(NumberOrText::into_u64)
                 .transpose()
         }
     }

@@ -18,7 +18,7 @@ enum AccountEntry {
 }
 
 /// Builds a state key from the first 16 bytes of `table` and the first 16 bytes of `entry`.
-pub(crate) fn join(table: &[u8], entry: &[u8]) -> Key {
+pub(crate) fn key_from_halves(table: &[u8], entry: &[u8]) -> Key {
     let mut key = [0; 32];
     let halves = table.iter().take(16).chain(entry.iter().take(16));
     key.iter_mut()
@@ -27,36 +27,39 @@ pub(crate) fn join(table: &[u8], entry: &[u8]) -> Key {
     key
 }
 
-fn of_account(account: &AccountId, entry: AccountEntry) -> Key {
+fn account_entry_key(account: &AccountId, entry: AccountEntry) -> Key {
     let entry = match entry {
         AccountEntry::Account => [0; 32],
         AccountEntry::Holding(asset) => {
             blake3::derive_key("wmall 2026 holding v1", &asset.0.to_le_bytes())
         }
     };
-    join(&account.0, &entry)
+    key_from_halves(&account.0, &entry)
 }
 
 /// Returns the state key of an account's record, which holds its signing keys and nonces.
 pub fn account(id: &AccountId) -> Key {
-    of_account(id, AccountEntry::Account)
+    account_entry_key(id, AccountEntry::Account)
 }
 
 /// Returns the state key of an account's balance of an asset.
 pub fn holding(id: &AccountId, asset: AssetId) -> Key {
-    of_account(id, AccountEntry::Holding(asset))
+    account_entry_key(id, AccountEntry::Holding(asset))
 }
 
 /// Returns the first and last state key of an account's range.
-pub(crate) fn range_of(id: &AccountId) -> (Key, Key) {
-    (join(&id.0, &[0; 32]), join(&id.0, &[255; 32]))
+pub(crate) fn account_key_range(id: &AccountId) -> (Key, Key) {
+    (
+        key_from_halves(&id.0, &[0; 32]),
+        key_from_halves(&id.0, &[255; 32]),
+    )
 }
 
 /// Bytes 8 to 15 of every key of a [`Table`](crate::Table). No account may have them in its id.
-const TABLE_MARK: &[u8] = b"wm-table";
-/// The module number and name of each table of protocol 1. Their keys do not contain `TABLE_MARK`,
+const TABLE_KEY_MARKER: &[u8] = b"wm-table";
+/// The module number and name of each table of protocol 1. Their keys do not contain `TABLE_KEY_MARKER`,
 /// so `is_reserved` needs this list to recognise them.
-const UNMARKED_TABLES: [(u16, &str); 12] = [
+const PROTOCOL_1_TABLES: [(u16, &str); 12] = [
     (0, "addresses"),
     (0, "asset-count"),
     (0, "assets"),
@@ -71,7 +74,7 @@ const UNMARKED_TABLES: [(u16, &str); 12] = [
     (5, "equivocations"),
 ];
 
-fn hash_table(module: u16, table: &str) -> [u8; 32] {
+fn hash_table_name(module: u16, table: &str) -> [u8; 32] {
     blake3::derive_key(
         "wmall 2026 table v1",
         &[&module.to_le_bytes(), table.as_bytes()].concat(),
@@ -83,86 +86,86 @@ pub(crate) fn hash_entry(entry: &[u8]) -> [u8; 32] {
 }
 
 /// Returns the state key of an entry in a table of protocol 1.
-pub fn entry(module: u16, table: &str, entry: &[u8]) -> Key {
-    join(&hash_table(module, table), &hash_entry(entry))
+pub fn legacy_entry_key(module: u16, table: &str, entry: &[u8]) -> Key {
+    key_from_halves(&hash_table_name(module, table), &hash_entry(entry))
 }
 
 /// Returns the state key of an entry in a [`Table`](crate::Table).
-pub(crate) fn in_table(module: u16, table: &str, suffix: &[u8; 16]) -> Key {
-    let mut prefix = hash_table(module, table);
+pub(crate) fn table_entry_key(module: u16, table: &str, suffix: &[u8; 16]) -> Key {
+    let mut prefix = hash_table_name(module, table);
     prefix
         .iter_mut()
         .skip(8)
-        .zip(TABLE_MARK)
+        .zip(TABLE_KEY_MARKER)
         .for_each(|(to, from)| *to = *from);
-    join(&prefix, suffix)
+    key_from_halves(&prefix, suffix)
 }
 
 /// Whether the keys of this account would lie in the range of a table.
 pub fn is_reserved(id: &AccountId) -> bool {
-    static UNMARKED: LazyLock<[[u8; 16]; UNMARKED_TABLES.len()]> = LazyLock::new(|| {
-        UNMARKED_TABLES.map(|(module, table)| AccountId(hash_table(module, table)).prefix())
+    static UNMARKED: LazyLock<[[u8; 16]; PROTOCOL_1_TABLES.len()]> = LazyLock::new(|| {
+        PROTOCOL_1_TABLES.map(|(module, table)| AccountId(hash_table_name(module, table)).prefix())
     });
-    id.prefix().ends_with(TABLE_MARK) || UNMARKED.contains(&id.prefix())
+    id.prefix().ends_with(TABLE_KEY_MARKER) || UNMARKED.contains(&id.prefix())
 }
 
 /// Returns the state key of an asset's definition.
 pub fn asset(id: AssetId) -> Key {
-    entry(0, "assets", &id.0.to_le_bytes())
+    legacy_entry_key(0, "assets", &id.0.to_le_bytes())
 }
 
 /// Returns the key of the current parameters.
-pub(crate) fn parameters() -> Key {
-    entry(0, "parameters", &[])
+pub(crate) fn parameters_key() -> Key {
+    legacy_entry_key(0, "parameters", &[])
 }
 
 /// Returns the key of the next epoch's parameters, present only if they were set in this epoch.
-pub(crate) fn next_parameters() -> Key {
-    entry(0, "next-parameters", &[])
+pub(crate) fn next_parameters_key() -> Key {
+    legacy_entry_key(0, "next-parameters", &[])
 }
 
 /// Returns the key of the block history, a [`crate::Frontier`].
-pub(crate) fn history() -> Key {
-    entry(0, "history", &[])
+pub(crate) fn block_history_key() -> Key {
+    legacy_entry_key(0, "history", &[])
 }
 
 /// Returns the key of the validators, a [`crate::Seats`].
-pub(crate) fn seats() -> Key {
-    entry(0, "seats", &[])
+pub(crate) fn seats_key() -> Key {
+    legacy_entry_key(0, "seats", &[])
 }
 
 /// Returns the key of a past epoch's validators.
-pub(crate) fn former_seats(epoch: Epoch) -> Key {
-    entry(0, "former-seats", &epoch.0.to_le_bytes())
+pub(crate) fn former_seats_key(epoch: Epoch) -> Key {
+    legacy_entry_key(0, "former-seats", &epoch.0.to_le_bytes())
 }
 
 /// Returns the key of a validator's network address.
-pub(crate) fn address(key: &PublicKey) -> Key {
-    entry(0, "addresses", key)
+pub(crate) fn validator_address_key(key: &PublicKey) -> Key {
+    legacy_entry_key(0, "addresses", key)
 }
 
 /// Returns the key of a validator's or the council's daily count of free transactions.
-pub(crate) fn free_acts(account: &AccountId) -> Key {
-    entry(0, "free-acts", &account.0)
+pub(crate) fn free_transaction_count_key(account: &AccountId) -> Key {
+    legacy_entry_key(0, "free-acts", &account.0)
 }
 
 /// Returns the key of the length of the queue of scheduled actions.
-pub(crate) fn due_queue() -> Key {
-    entry(0, "due-queue", &[])
+pub(crate) fn schedule_heap_header_key() -> Key {
+    legacy_entry_key(0, "due-queue", &[])
 }
 
 /// Returns the key of the scheduled action at heap index `place`.
-pub(crate) fn due(place: u64) -> Key {
-    entry(0, "due", &place.to_le_bytes())
+pub(crate) fn schedule_heap_entry_key(place: u64) -> Key {
+    legacy_entry_key(0, "due", &place.to_le_bytes())
 }
 
 /// Returns the key of the number of assets.
-pub(crate) fn asset_count() -> Key {
-    entry(0, "asset-count", &[])
+pub(crate) fn asset_count_key() -> Key {
+    legacy_entry_key(0, "asset-count", &[])
 }
 
 /// Returns the next higher key.
-pub(crate) fn following(mut key: Key) -> Option<Key> {
+pub(crate) fn next_higher_key(mut key: Key) -> Option<Key> {
     for byte in key.iter_mut().rev() {
         *byte = byte.wrapping_add(1);
         if *byte != 0 {
@@ -179,7 +182,7 @@ mod tests {
     #[test]
     fn account_entries_lie_within_its_key_range() {
         let id = AccountId([7; 32]);
-        let (first, last) = range_of(&id);
+        let (first, last) = account_key_range(&id);
         assert_eq!(account(&id), first);
         for asset in 0..100 {
             let key = holding(&id, AssetId(asset));
@@ -192,18 +195,18 @@ mod tests {
         let key = [1; 32];
         let id = AccountId([1; 32]);
         let of_ledger = [
-            address(&key),
-            asset_count(),
+            validator_address_key(&key),
+            asset_count_key(),
             asset(AssetId(1)),
-            due(1),
-            due_queue(),
-            former_seats(Epoch(1)),
-            free_acts(&id),
-            history(),
-            next_parameters(),
-            parameters(),
-            seats(),
-            in_table(77, "new", &[0; 16]),
+            schedule_heap_entry_key(1),
+            schedule_heap_header_key(),
+            former_seats_key(Epoch(1)),
+            free_transaction_count_key(&id),
+            block_history_key(),
+            next_parameters_key(),
+            parameters_key(),
+            seats_key(),
+            table_entry_key(77, "new", &[0; 16]),
         ];
 
         assert!(

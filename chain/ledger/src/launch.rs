@@ -22,11 +22,11 @@ impl FirstUpgrade {
     /// The protocol version that a genesis states when it requests an upgrade before its first
     /// block.
     pub const FROM: u16 = 3;
-    const PREFIX: &str = "protocol-";
+    const SECTION_NAME_PREFIX: &str = "protocol-";
 
     /// Returns the name of the empty section that requests this upgrade.
     pub fn section(self) -> String {
-        format!("{}{}", Self::PREFIX, self.0)
+        format!("{}{}", Self::SECTION_NAME_PREFIX, self.0)
     }
 
     /// Returns the upgrade that the genesis's sections request. The protocol may be newer than this
@@ -34,7 +34,7 @@ impl FirstUpgrade {
     /// blocks.
     pub fn find<'a>(genesis: &Genesis, sections: impl Iterator<Item = &'a String>) -> Option<Self> {
         let protocol = sections
-            .filter_map(|name| name.strip_prefix(Self::PREFIX)?.parse().ok())
+            .filter_map(|name| name.strip_prefix(Self::SECTION_NAME_PREFIX)?.parse().ok())
             .max()?;
         (genesis.protocol() == Self::FROM && protocol > Self::FROM).then_some(Self(protocol))
     }
@@ -80,7 +80,7 @@ impl<'a> Launch<'a> {
             protocol,
             chain: genesis.id(),
             parameters,
-            state: genesis.overlay(protocol, before)?,
+            state: genesis.apply_to_state(protocol, before)?,
         })
     }
 
@@ -91,7 +91,7 @@ impl<'a> Launch<'a> {
 
     /// Returns the id of the first asset of the genesis, which follows the predecessor's assets.
     pub fn first_asset(&self) -> AssetId {
-        let count: u32 = self.state.read(&keys::asset_count()).unwrap_or(0);
+        let count: u32 = self.state.read(&keys::asset_count_key()).unwrap_or(0);
         AssetId(count.saturating_sub(self.genesis.assets.len() as u32))
     }
 
@@ -103,7 +103,7 @@ impl<'a> Launch<'a> {
     pub fn set(&mut self, name: &str, value: u64) -> Result<(), BadGenesis> {
         ModuleParameter::check(self.parameters, self.protocol, name, value)
             .map_err(BadGenesis::Section)?;
-        protocol::merge(
+        protocol::merge_parameter_values(
             &mut self.state,
             &MODULE_PARAMETERS,
             [(name.to_string(), value)],

@@ -102,7 +102,7 @@ pub use keys::{
 };
 pub use launch::{FirstUpgrade, Launch};
 pub use light::{CertifiedCheckpoint, FinalReceipt, LightClient, NotProven};
-pub use module_account::Intake;
+pub use module_account::AcceptedPayments;
 pub use money::{MoneyError, fee_pot, pot};
 pub use ordered::{OrderedTransaction, join_batch, read_batch, split_batch};
 pub use pages::{PageId, PagedState, Pages, Updated, is_inner, page_leaves, update};

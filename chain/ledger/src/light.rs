@@ -176,7 +176,7 @@ impl LightClient {
             checkpoint,
             certificate,
         } = certified;
-        let set = self.trusted_set(checkpoint.epoch)?;
+        let set = self.trusted_validator_set(checkpoint.epoch)?;
 
         let vote = &certificate.vote;
         let vote_matches = vote.kind == VoteKind::Checkpoint
@@ -203,7 +203,7 @@ impl LightClient {
     }
 
     /// Returns the validator set of an epoch, if it is known and recent enough to trust.
-    pub(crate) fn trusted_set(&self, epoch: Epoch) -> Result<&ValidatorSet, NotProven> {
+    pub(crate) fn trusted_validator_set(&self, epoch: Epoch) -> Result<&ValidatorSet, NotProven> {
         let set = self.sets.get(epoch).ok_or(NotProven::UnknownEpoch(epoch))?;
         if epoch.0.saturating_add(1) < self.newest().0 {
             Err(NotProven::OldEpoch(epoch))

@@ -4,7 +4,7 @@
 use bincode::{Decode, Encode};
 use wmall_rbft::{Batch, Checker, Committed, PublicKey, VoteKind};
 
-use crate::codec::{Malformed, decode, decode_in_place, encode};
+use crate::codec::{Malformed, decode, decode_borrowed, encode};
 use crate::ids::TransactionId;
 use crate::light::{LightClient, NotProven};
 use crate::transaction::Transaction;
@@ -20,7 +20,7 @@ pub fn join_batch(transactions: &[Transaction]) -> Vec<u8> {
 ///
 /// Returns [`Malformed`] if the payload is not a list of byte strings.
 pub fn split_batch(payload: &[u8]) -> Result<Vec<&[u8]>, Malformed> {
-    decode_in_place(payload)
+    decode_borrowed(payload)
 }
 
 /// Decodes the transactions of a batch payload. Does not verify their signatures.
@@ -70,7 +70,11 @@ impl LightClient {
             return Err(NotProven::OtherBlock);
         }
 
-        certificate.verify(self.chain(), self.trusted_set(vote.epoch)?, checker)?;
+        certificate.verify(
+            self.chain(),
+            self.trusted_validator_set(vote.epoch)?,
+            checker,
+        )?;
 
         let is_in_block = proposal
             .batches

@@ -21,7 +21,7 @@ use wmall_rbft::Digest;
 
 use self::nodes::{NodeBuilder, UpdatedLeaf};
 pub use self::page::is_inner;
-use self::page::{ChildSummary, FANOUT, Leaf, Page, Shortcut, write_inner, write_leaves};
+use self::page::{ChildSummary, FANOUT, Leaf, Page, Shortcut, encode_inner_page, encode_leaf_page};
 pub use self::paged::PagedState;
 use crate::codec::Malformed;
 use crate::keys::Key;
@@ -29,13 +29,13 @@ use crate::state::{StateError, Writes};
 use crate::trie::Hasher;
 
 /// Maximum number of leaves in a page.
-const MAX_LEAVES: usize = 32;
+const MAX_LEAVES_PER_PAGE: usize = 32;
 /// An inner page with at most this many leaves below it collapses into a leaf page. Lower than the maximum,
 /// so that a page does not keep splitting and merging.
-const COLLAPSE_THRESHOLD: u64 = 16;
-/// Number of changes from which an update is split across `THREADS` threads. The result is the same.
-const PARALLEL_THRESHOLD: usize = 1024;
-const THREADS: usize = 4;
+const MAX_LEAVES_TO_COLLAPSE: u64 = 16;
+/// Number of changes from which an update is split across `UPDATE_THREADS` threads. The result is the same.
+const MIN_CHANGES_FOR_PARALLEL_UPDATE: usize = 1024;
+const UPDATE_THREADS: usize = 4;
 /// Bits per nibble.
 const NIBBLE_BITS: usize = 4;
 
@@ -170,13 +170,13 @@ pub(crate) fn parent_node(left: Node, right: Node) -> Node {
 }
 
 /// Returns the root over a list of subtrees whose length is a power of two.
-fn join_children(children: &[ChildSummary]) -> Node {
+fn root_of_children(children: &[ChildSummary]) -> Node {
     match children {
         [] => TERMINATOR,
         [only] => only.node,
         many => {
             let (left, right) = many.split_at(many.len() / 2);
-            parent_node(join_children(left), join_children(right))
+            parent_node(root_of_children(left), root_of_children(right))
         }
     }
 }
@@ -199,7 +199,7 @@ pub struct Updated {
 ///
 /// Returns [`StateError`] if a page is unreadable, missing or corrupt, or if a worker thread panics.
 pub fn update(pages: &dyn Pages, writes: &Writes) -> Result<Updated, StateError> {
-    let changes: Vec<Change<'_>> = writes.iter().collect();
+    let changes: Vec<KeyChange<'_>> = writes.iter().collect();
     let mut update = PageUpdater {
         pages,
         changed: BTreeMap::new(),
@@ -212,14 +212,14 @@ pub fn update(pages: &dyn Pages, writes: &Writes) -> Result<Updated, StateError>
     })
 }
 
-type Change<'a> = (&'a Key, &'a Option<Vec<u8>>);
+type KeyChange<'a> = (&'a Key, &'a Option<Vec<u8>>);
 
 /// The changes under one child of an inner page.
 struct BranchChanges<'a> {
     nibble: u8,
     /// Number of leaves under the child before the update.
     leaves: u64,
-    changes: &'a [Change<'a>],
+    changes: &'a [KeyChange<'a>],
 }
 
 /// An update in progress: the stored pages, and the pages changed so far.
@@ -234,12 +234,16 @@ impl PageUpdater<'_> {
         &mut self,
         id: PageId,
         leaf_count: u64,
-        changes: &[Change<'_>],
+        changes: &[KeyChange<'_>],
     ) -> Result<ChildSummary, StateError> {
         let page = require_page(self.pages.page(&id)?, leaf_count)?;
         let mut children = match Page::read(&page).map_err(corrupt_page)? {
             Page::Leaves(leaves, known) => {
-                return Ok(self.write_subtree(id, &merge(&leaves, changes), &known));
+                return Ok(self.write_subtree(
+                    id,
+                    &apply_changes_to_leaves(&leaves, changes),
+                    &known,
+                ));
             }
             Page::Inner(below) => below,
         };
@@ -255,7 +259,7 @@ impl PageUpdater<'_> {
         });
         let parts: Vec<BranchChanges<'_>> = parts.collect();
 
-        let is_large = id == PageId::ROOT && changes.len() >= PARALLEL_THRESHOLD;
+        let is_large = id == PageId::ROOT && changes.len() >= MIN_CHANGES_FOR_PARALLEL_UPDATE;
         let done = if is_large {
             self.update_branches_in_parallel(id, &parts)?
         } else {
@@ -270,9 +274,9 @@ impl PageUpdater<'_> {
         let leaves = children
             .iter()
             .fold(0u64, |sum, below| sum.saturating_add(below.leaves));
-        let node = join_children(&children);
-        self.changed.insert(id, Some(write_inner(&children)));
-        if leaves > COLLAPSE_THRESHOLD {
+        let node = root_of_children(&children);
+        self.changed.insert(id, Some(encode_inner_page(&children)));
+        if leaves > MAX_LEAVES_TO_COLLAPSE {
             return Ok(ChildSummary { node, leaves });
         }
 
@@ -319,7 +323,7 @@ impl PageUpdater<'_> {
                 .map(|below| (below, own.changed))
         };
 
-        let shares = parts.chunks(parts.len().div_ceil(THREADS).max(1));
+        let shares = parts.chunks(parts.len().div_ceil(UPDATE_THREADS).max(1));
         let done: Vec<_> = std::thread::scope(|scope| {
             let threads: Vec<_> = shares
                 .map(|share| scope.spawn(move || change(share)))
@@ -349,10 +353,11 @@ impl PageUpdater<'_> {
         known: &[Shortcut<'_>],
     ) -> ChildSummary {
         let count = leaves.len() as u64;
-        if leaves.len() <= MAX_LEAVES {
+        if leaves.len() <= MAX_LEAVES_PER_PAGE {
             let mut nodes = NodeBuilder::new(leaves, known, id.depth_bits());
             let node = nodes.root();
-            let page = write_leaves(leaves.iter().map(|present| present.leaf), &nodes.shortcuts);
+            let page =
+                encode_leaf_page(leaves.iter().map(|present| present.leaf), &nodes.shortcuts);
             self.changed.insert(id, (count > 0).then_some(page));
             return ChildSummary {
                 node,
@@ -371,9 +376,9 @@ impl PageUpdater<'_> {
             }
         }
 
-        self.changed.insert(id, Some(write_inner(&children)));
+        self.changed.insert(id, Some(encode_inner_page(&children)));
         ChildSummary {
-            node: join_children(&children),
+            node: root_of_children(&children),
             leaves: count,
         }
     }
@@ -406,7 +411,10 @@ impl PageUpdater<'_> {
 }
 
 /// Merges changes into leaves. Both must be sorted by key.
-fn merge<'a>(leaves: &[Leaf<'a>], changes: &[Change<'a>]) -> Vec<UpdatedLeaf<'a>> {
+fn apply_changes_to_leaves<'a>(
+    leaves: &[Leaf<'a>],
+    changes: &[KeyChange<'a>],
+) -> Vec<UpdatedLeaf<'a>> {
     let mut merged = Vec::with_capacity(leaves.len().saturating_add(changes.len()));
     let mut leaves = leaves
         .iter()

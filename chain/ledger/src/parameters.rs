@@ -108,15 +108,15 @@ impl Parameters {
     }
 
     /// Reads the current parameters. A state without a genesis yields the defaults.
-    pub(crate) fn of(state: &Overlay<'_>) -> Self {
-        state.read(&keys::parameters()).unwrap_or_default()
+    pub(crate) fn load(state: &Overlay<'_>) -> Self {
+        state.read(&keys::parameters_key()).unwrap_or_default()
     }
 
     /// Activates the parameters that were set during the previous epoch, if any.
     pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
-        if let Some(next) = state.read::<Self>(&keys::next_parameters()) {
-            state.write(keys::parameters(), &next);
-            state.remove(keys::next_parameters());
+        if let Some(next) = state.read::<Self>(&keys::next_parameters_key()) {
+            state.write(keys::parameters_key(), &next);
+            state.remove(keys::next_parameters_key());
         }
     }
 
@@ -137,7 +137,11 @@ impl Parameters {
     }
 
     /// Checks that the chain may switch from these parameters to `next`.
-    pub(crate) fn check_next(&self, next: &Self, state: &Overlay<'_>) -> Result<(), BadParameters> {
+    pub(crate) fn check_change_to(
+        &self,
+        next: &Self,
+        state: &Overlay<'_>,
+    ) -> Result<(), BadParameters> {
         if next.checkpoint_interval != self.checkpoint_interval {
             return Err(BadParameters::Interval);
         }

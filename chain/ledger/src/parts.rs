@@ -9,11 +9,11 @@ use crate::range::KeyRange;
 use crate::trie::{KEY_BITS, subtree_root};
 
 /// Target number of leaves per part if keys are spread evenly: about 16 MiB.
-const PART_LEAVES: u64 = 1 << 17;
+const TARGET_LEAVES_PER_PART: u64 = 1 << 17;
 
 /// Returns the number of prefix bits by which a state with `leaves` keys is split into parts.
 pub fn part_bits(leaves: u64) -> u8 {
-    let parts = leaves.div_ceil(PART_LEAVES).max(1);
+    let parts = leaves.div_ceil(TARGET_LEAVES_PER_PART).max(1);
     (u64::BITS.saturating_sub(parts.saturating_sub(1).leading_zeros())) as u8
 }
 

@@ -20,7 +20,7 @@ pub type VerifyProofs<'a> = &'a dyn Fn(&[&Unsigned]) -> Vec<bool>;
 
 /// Returns the cost of verifying the zero-knowledge proof in `body`. It is 0 if there is no proof,
 /// or if the body's module does not exist yet under `protocol`.
-pub(crate) fn weight_of((runtime, protocol): (&dyn Runtime, u16), body: &Body) -> u32 {
+pub(crate) fn proof_weight_of((runtime, protocol): (&dyn Runtime, u16), body: &Body) -> u32 {
     Some(runtime.proof_weight(body))
         .filter(|weight| *weight > 0 && runtime.since(body.module) <= protocol)
         .unwrap_or(0)
@@ -51,7 +51,7 @@ impl BlockProofs {
         let mut batch = Vec::new();
         let mut total = 0u32;
         for Transaction { unsigned, .. } in transactions {
-            let weight = weight_of(rules, &unsigned.body);
+            let weight = proof_weight_of(rules, &unsigned.body);
             total = total.saturating_add(weight);
             if total > BLOCK_PROOF_WEIGHT {
                 break;
@@ -81,7 +81,7 @@ impl BlockProofs {
     }
 
     /// Adds a proof's weight to the block's total, and returns whether the proof is valid.
-    pub(crate) fn admit(
+    pub(crate) fn count_and_verify_proof(
         &mut self,
         runtime: &dyn Runtime,
         unsigned: &Unsigned,

@@ -37,7 +37,7 @@ pub const PERMITS: Table<AccountId, ()> = Table::new(0, "permits");
 
 /// The protocol version that was in force before the last upgrade. The entry is removed once the
 /// modules' migrations have been scheduled.
-pub(crate) const UPGRADED_FROM: Table<(), u16> = Table::new(0, "upgraded-from");
+pub(crate) const PROTOCOL_BEFORE_UPGRADE: Table<(), u16> = Table::new(0, "upgraded-from");
 /// The ids of the chains that this one succeeds, oldest first. Only successors of protocol 4 or later add to it.
 pub const PREDECESSORS: Table<(), Vec<[u8; 32]>> = Table::new(0, "predecessors");
 pub(crate) type ParameterValues = BTreeMap<String, u64>;
@@ -102,7 +102,7 @@ pub(crate) fn version(state: &Overlay<'_>) -> u16 {
 }
 
 /// Merges `changes` into the values in `table`.
-pub(crate) fn merge(
+pub(crate) fn merge_parameter_values(
     state: &mut Overlay<'_>,
     table: &Table<(), ParameterValues>,
     changes: impl IntoIterator<Item = (String, u64)>,
@@ -116,14 +116,14 @@ pub(crate) fn merge(
 pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
     if let Some(next) = state.get(&NEXT_PROTOCOL, &()) {
         if Rule::Migrations.is_active(next) {
-            state.put(&UPGRADED_FROM, &(), &version(state));
+            state.put(&PROTOCOL_BEFORE_UPGRADE, &(), &version(state));
         }
         state.put(&PROTOCOL, &(), &next);
         state.remove(NEXT_PROTOCOL.key(&()));
     }
 
     if let Some(next) = state.get(&NEXT_MODULE_PARAMETERS, &()) {
-        merge(state, &MODULE_PARAMETERS, next);
+        merge_parameter_values(state, &MODULE_PARAMETERS, next);
         state.remove(NEXT_MODULE_PARAMETERS.key(&()));
     }
 }
@@ -138,7 +138,7 @@ pub(crate) struct BlockRules {
 
 impl BlockRules {
     /// Reads the rules. Fails if they belong to a later release, because executing a block would then diverge.
-    pub(crate) fn of(state: &Overlay<'_>) -> Result<Self, StateError> {
+    pub(crate) fn load(state: &Overlay<'_>) -> Result<Self, StateError> {
         let protocol = version(state);
         if protocol > NEWEST_PROTOCOL {
             return Err(StateError(format!(
@@ -149,7 +149,7 @@ impl BlockRules {
 
         Ok(Self {
             protocol,
-            fees: Parameters::of(state).fees,
+            fees: Parameters::load(state).fees,
             is_restricted: RESTRICTED.current_value(state) != 0,
         })
     }

@@ -13,7 +13,7 @@ pub struct KeyRange {
     pub depth: u16,
 }
 
-fn with_bit(key: &Key, at: usize) -> Key {
+fn with_bit_set(key: &Key, at: usize) -> Key {
     let mut key = *key;
     if let Some(byte) = key.get_mut(at / 8) {
         *byte |= 128 >> (at % 8);
@@ -41,9 +41,9 @@ impl KeyRange {
     pub fn following(&self) -> Option<Self> {
         let at = (0..usize::from(self.depth).min(256))
             .rev()
-            .find(|at| with_bit(&self.first, *at) != self.first)?;
+            .find(|at| with_bit_set(&self.first, *at) != self.first)?;
         Some(Self::around(
-            &with_bit(&self.first, at),
+            &with_bit_set(&self.first, at),
             (at as u16).saturating_add(1),
         ))
     }

@@ -131,7 +131,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
     pub fn asset_count(&self) -> Result<u32, StateError> {
-        Ok(self.read(&keys::asset_count())?.unwrap_or(0))
+        Ok(self.read(&keys::asset_count_key())?.unwrap_or(0))
     }
 
     /// Returns an account, or `None` if it has never sent a transaction.
@@ -167,7 +167,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn parameters(&self) -> Result<Parameters, StateError> {
-        Ok(self.read(&keys::parameters())?.unwrap_or_default())
+        Ok(self.read(&keys::parameters_key())?.unwrap_or_default())
     }
 
     /// Returns the current validators and any pending change.
@@ -176,7 +176,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn seats(&self) -> Result<Seats, StateError> {
-        self.with_overlay(Seats::of)
+        self.with_overlay(Seats::load)
     }
 
     /// Returns the validators and parameters that apply to the next block if it is in `epoch`. The stored
@@ -197,7 +197,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn wake_at(&self) -> Result<Option<Time>, StateError> {
-        self.with_overlay(due::next)
+        self.with_overlay(due::next_due_time)
     }
 
     /// Returns the pending validator set change, in the form that consensus takes.
@@ -215,7 +215,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn address(&self, key: &PublicKey) -> Result<Option<String>, StateError> {
-        self.read(&keys::address(key))
+        self.read(&keys::validator_address_key(key))
     }
 
     /// Whether a module's table has this entry.
@@ -224,7 +224,10 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the state cannot be read.
     pub fn has_entry(&self, module: u16, table: &str, entry: &[u8]) -> Result<bool, StateError> {
-        Ok(self.0.get(&keys::entry(module, table, entry))?.is_some())
+        Ok(self
+            .0
+            .get(&keys::legacy_entry_key(module, table, entry))?
+            .is_some())
     }
 
     /// Returns the history tree over the chain id and the hashes of all blocks except the latest.
@@ -233,7 +236,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn history(&self) -> Result<Frontier, StateError> {
-        Ok(self.read(&keys::history())?.unwrap_or_default())
+        Ok(self.read(&keys::block_history_key())?.unwrap_or_default())
     }
 
     /// Returns what is left of an account's allowance on a restricted chain.
@@ -243,7 +246,7 @@ impl Reader<'_> {
     /// Returns [`StateError`] if the state cannot be read.
     pub fn allowance(&self, account: &AccountId) -> Result<u64, StateError> {
         self.with_overlay(|state| {
-            crate::allowance::Allowance::of(state, account)
+            crate::allowance::Allowance::load(state, account)
                 .unwrap_or_default()
                 .left
         })
@@ -260,10 +263,10 @@ impl Reader<'_> {
         self.with_overlay(|state| {
             let earning = state
                 .get(&STREAM, &())
-                .filter(|stream| !stream.is_idle(state, account));
+                .filter(|stream| !stream.is_excluded_from_income(state, account));
             earning.map_or(0, |mut stream| {
-                stream.advance(at);
-                stream.share(state, account).take_whole_units()
+                stream.release_income_until(at);
+                stream.current_share_of(state, account).take_whole_units()
             })
         })
     }
@@ -275,7 +278,10 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
     #[doc(hidden)]
-    pub fn scheduled(&self, max: usize) -> Result<Vec<due::ScheduledAction>, StateError> {
-        self.with_overlay(|state| due::list(state, max))
+    pub fn scheduled_user_actions(
+        &self,
+        max: usize,
+    ) -> Result<Vec<due::ScheduledAction>, StateError> {
+        self.with_overlay(|state| due::list_user_actions(state, max))
     }
 }

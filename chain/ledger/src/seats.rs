@@ -10,12 +10,12 @@ use crate::keys;
 use crate::state::{Overlay, StateError};
 
 /// Maximum length of a validator's address in bytes.
-const MAX_ADDRESS: usize = 261;
+const MAX_ADDRESS_BYTES: usize = 261;
 /// Number of past epochs whose validator sets are kept, to verify evidence of equivocation.
 pub const REMEMBERED: u64 = 7;
 /// Minimum time between rejoins, in milliseconds. A validator cannot prove that it lost its vote log, and one
 /// that keeps claiming so must not block the council's own changes.
-const REJOIN_PAUSE_MS: u64 = 600_000;
+const MIN_REJOIN_INTERVAL_MS: u64 = 600_000;
 
 /// A pending change: the validator set of the next epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -57,25 +57,25 @@ pub enum SeatsError {
 
 impl Seats {
     /// Reads the validators. A state without a genesis has none.
-    pub(crate) fn of(state: &Overlay<'_>) -> Self {
+    pub(crate) fn load(state: &Overlay<'_>) -> Self {
         let none = Self {
             epoch: Epoch(0),
             keys: Vec::new(),
             next: None,
             rejoined: None,
         };
-        state.read(&keys::seats()).unwrap_or(none)
+        state.read(&keys::seats_key()).unwrap_or(none)
     }
 
     /// Switches the state to `epoch`, and applies the pending change. Returns false if it is already in that
     /// epoch or a later one.
     pub(crate) fn begin_epoch(state: &mut Overlay<'_>, epoch: Epoch) -> bool {
-        let mut this = Self::of(state);
+        let mut this = Self::load(state);
         if this.epoch >= epoch {
             return false;
         }
 
-        state.write(keys::former_seats(this.epoch), &this.keys);
+        state.write(keys::former_seats_key(this.epoch), &this.keys);
         // Consensus ends an epoch only after the state has requested a change.
         if let Some(next) = this.next.take() {
             this.keys = next.keys;
@@ -85,16 +85,16 @@ impl Seats {
             .epoch
             .0
             .checked_sub(REMEMBERED)
-            .map(|old| keys::former_seats(Epoch(old)))
+            .map(|old| keys::former_seats_key(Epoch(old)))
         {
             let former: Vec<PublicKey> = state.read(&expired_key).unwrap_or_default();
             state.remove(expired_key);
             let gone = former.iter().filter(|key| !this.keys.contains(key));
-            gone.for_each(|key| state.remove(keys::address(key)));
+            gone.for_each(|key| state.remove(keys::validator_address_key(key)));
         }
 
         this.epoch = epoch;
-        state.write(keys::seats(), &this);
+        state.write(keys::seats_key(), &this);
         true
     }
 
@@ -107,7 +107,7 @@ impl Seats {
     pub(crate) fn validator_set(&self, state: &Overlay<'_>, epoch: Epoch) -> Option<ValidatorSet> {
         let keys = match epoch == self.epoch {
             true => self.keys.clone(),
-            false => state.read(&keys::former_seats(epoch))?,
+            false => state.read(&keys::former_seats_key(epoch))?,
         };
         ValidatorSet::new(epoch, keys).ok()
     }
@@ -125,11 +125,11 @@ impl Seats {
     /// Returns the earliest block time at which the next validator may rejoin.
     pub fn next_rejoin(&self) -> Time {
         self.rejoined
-            .map_or(Time(0), |last| last.plus(REJOIN_PAUSE_MS))
+            .map_or(Time(0), |last| last.plus(MIN_REJOIN_INTERVAL_MS))
     }
 
     /// Records a rejoin at `now`, unless the previous one is too recent.
-    pub(crate) fn rejoin(&mut self, now: Time) -> Result<(), SeatsError> {
+    pub(crate) fn record_rejoin(&mut self, now: Time) -> Result<(), SeatsError> {
         if now < self.next_rejoin() {
             return Err(SeatsError::TooSoon);
         }
@@ -157,5 +157,6 @@ impl Seats {
 /// Whether `text` is acceptable as a validator's address: visible ASCII within the length limit. It is not
 /// parsed or resolved.
 pub fn is_address(text: &str) -> bool {
-    (1..=MAX_ADDRESS).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+    (1..=MAX_ADDRESS_BYTES).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_graphic())
 }

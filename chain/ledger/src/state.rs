@@ -53,7 +53,7 @@ impl State for BTreeMap<Key, Vec<u8>> {
         keys: RangeInclusive<Key>,
         max: usize,
     ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
-        Ok(within(self, &keys)
+        Ok(entries_in_range(self, &keys)
             .take(max)
             .map(|(key, value)| (*key, value.clone()))
             .collect())
@@ -62,7 +62,7 @@ impl State for BTreeMap<Key, Vec<u8>> {
 
 /// Like `BTreeMap::range`, but yields nothing instead of panicking if the range ends before it
 /// starts.
-fn within<'a, V>(
+fn entries_in_range<'a, V>(
     map: &'a BTreeMap<Key, V>,
     keys: &RangeInclusive<Key>,
 ) -> impl Iterator<Item = (&'a Key, &'a V)> + use<'a, V> {
@@ -103,7 +103,7 @@ impl State for WithWrites<'_> {
                 .map_or(*keys.end(), |(key, _)| *key);
 
             let wanted = max.saturating_sub(found.len());
-            let written = within(self.1, &(first..=last))
+            let written = entries_in_range(self.1, &(first..=last))
                 .filter_map(|(key, value)| Some((*key, value.clone()?)));
             let kept = page
                 .into_iter()
@@ -114,7 +114,7 @@ impl State for WithWrites<'_> {
                     .take(wanted),
             );
 
-            next = keys::following(last);
+            next = keys::next_higher_key(last);
             size = size.saturating_mul(2);
         }
         Ok(found)
@@ -128,7 +128,10 @@ pub(crate) fn hash_writes(writes: &Writes) -> Digest {
 
 /// Returns the writes hash of a block whose only change was to set the block history to `history`.
 pub fn hash_idle_writes(history: &Frontier) -> Digest {
-    hash_writes(&Writes::from([(keys::history(), Some(encode(history)))]))
+    hash_writes(&Writes::from([(
+        keys::block_history_key(),
+        Some(encode(history)),
+    )]))
 }
 
 /// Two layers of buffered changes over a state: those of the block, and those of the current transaction. A
@@ -164,7 +167,7 @@ impl<'a> Overlay<'a> {
     pub fn read<T: Decode<()>>(&self, key: &Key) -> Option<T> {
         let bytes = match self.transaction.get(key).or_else(|| self.block.get(key)) {
             Some(changed) => changed.clone(),
-            None => self.read_below(key),
+            None => self.read_underlying_state(key),
         };
         let unreadable = |error: Malformed| self.record_error(StateError(error.to_string()));
         bytes.and_then(|bytes| decode(&bytes).map_err(unreadable).ok())
@@ -214,7 +217,7 @@ impl<'a> Overlay<'a> {
                 next = position.checked_add(1).filter(|_| page.len() == wanted);
                 // Skip account balances. Protocol 1 allowed transfers to any id, including ids
                 // whose keys lie in the range that this table uses.
-                if Holding::stored_at(key, value).is_none() {
+                if Holding::from_state_entry(key, value).is_none() {
                     let value = decode(value)
                         .map_err(|error| self.record_error(StateError(error.to_string())));
                     found.extend(value.map(|value| (Position(position), value)));
@@ -225,7 +228,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Reads a value from the underlying state, ignoring buffered changes.
-    fn read_below(&self, key: &Key) -> Option<Vec<u8>> {
+    fn read_underlying_state(&self, key: &Key) -> Option<Vec<u8>> {
         if let Some(value) = self.read_cache.borrow().get(key) {
             return value.clone();
         }
@@ -258,33 +261,35 @@ impl<'a> Overlay<'a> {
     }
 
     /// Returns the number of keys that the current transaction adds to the state.
-    pub(crate) fn new_leaves(&self) -> u64 {
+    pub(crate) fn new_key_count(&self) -> u64 {
         self.new_keys().count() as u64
     }
 
     /// Whether `key` existed before the current transaction.
-    fn had_key(&self, key: &Key) -> bool {
-        self.block
-            .get(key)
-            .map_or_else(|| self.read_below(key).is_some(), Option::is_some)
+    fn key_existed_before_transaction(&self, key: &Key) -> bool {
+        self.block.get(key).map_or_else(
+            || self.read_underlying_state(key).is_some(),
+            Option::is_some,
+        )
     }
 
     fn new_keys(&self) -> impl Iterator<Item = &Key> {
         self.transaction
             .iter()
-            .filter(|(key, value)| value.is_some() && !self.had_key(key))
+            .filter(|(key, value)| value.is_some() && !self.key_existed_before_transaction(key))
             .map(|(key, _)| key)
     }
 
     /// Whether an account had nonces or a holding before the current transaction.
-    pub(crate) fn had_account(&self, id: &AccountId) -> bool {
-        let (first, last) = keys::range_of(id);
+    pub(crate) fn account_existed_before_transaction(&self, id: &AccountId) -> bool {
+        let (first, last) = keys::account_key_range(id);
         let any = || {
             WithWrites(self.below, &self.block)
                 .entries(first..=last, 1)
                 .map_err(|error| self.record_error(error))
         };
-        self.had_key(&keys::account(id)) || any().is_ok_and(|found| !found.is_empty())
+        self.key_existed_before_transaction(&keys::account(id))
+            || any().is_ok_and(|found| !found.is_empty())
     }
 
     /// Returns the accounts to which the current transaction adds a key. Only the 16-byte prefix of
@@ -297,7 +302,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Returns the lowest position of a table that the current transaction has written.
-    pub(crate) fn first_written<V: Encode + Decode<()>>(
+    pub(crate) fn lowest_written_position<V: Encode + Decode<()>>(
         &self,
         table: &Table<Position, V>,
     ) -> Option<Position> {
@@ -318,7 +323,7 @@ impl<'a> Overlay<'a> {
     /// Returns the block's changes, omitting writes that leave a value as it was. Fails if any read failed.
     pub(crate) fn finish(mut self) -> Result<Writes, StateError> {
         let mut block = std::mem::take(&mut self.block);
-        block.retain(|key, value| self.read_below(key) != *value);
+        block.retain(|key, value| self.read_underlying_state(key) != *value);
         self.first_error.into_inner().map_or(Ok(block), Err)
     }
 }

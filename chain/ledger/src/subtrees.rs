@@ -3,7 +3,7 @@
 
 use wmall_rbft::Digest;
 
-use crate::history::{Frontier, hash_inner, leaf};
+use crate::history::{Frontier, hash_inner_node, leaf};
 use crate::state::StateError;
 
 /// Identifies a complete subtree as `(level, index)`: subtree number `index` among those that cover
@@ -40,7 +40,7 @@ pub fn grow(
         let left = subtrees.subtree((level, index & !1))?;
         level = level.saturating_add(1);
         index >>= 1;
-        root = hash_inner(&left, &root);
+        root = hash_inner_node(&left, &root);
         full.push(((level, index), root));
     }
     Ok(full)
@@ -67,7 +67,7 @@ impl TreeBuilder {
         {
             level = level.saturating_add(1);
             index >>= 1;
-            root = hash_inner(&left, &root);
+            root = hash_inner_node(&left, &root);
             full((level, index), root);
         }
 
@@ -91,16 +91,16 @@ fn split_point(count: u64) -> u64 {
 }
 
 /// Returns the root over `count` hashes starting at index `first`.
-fn root_of(subtrees: &dyn Subtrees, first: u64, count: u64) -> Result<Digest, StateError> {
+fn root_of_range(subtrees: &dyn Subtrees, first: u64, count: u64) -> Result<Digest, StateError> {
     if count.is_power_of_two() {
         let level = count.trailing_zeros();
         return subtrees.subtree((level as u8, first >> level));
     }
 
     let at = split_point(count);
-    let left = root_of(subtrees, first, at)?;
-    let right = root_of(subtrees, first.saturating_add(at), count.saturating_sub(at))?;
-    Ok(hash_inner(&left, &right))
+    let left = root_of_range(subtrees, first, at)?;
+    let right = root_of_range(subtrees, first.saturating_add(at), count.saturating_sub(at))?;
+    Ok(hash_inner_node(&left, &right))
 }
 
 /// Returns the inclusion proof of entry `index` in the tree over the first `count` hashes, from the leaf up
@@ -128,10 +128,10 @@ pub fn prove_block(
         let at = split_point(count);
         let middle = first.saturating_add(at);
         if index < middle {
-            path.push(root_of(subtrees, middle, count.saturating_sub(at))?);
+            path.push(root_of_range(subtrees, middle, count.saturating_sub(at))?);
             count = at;
         } else {
-            path.push(root_of(subtrees, first, at)?);
+            path.push(root_of_range(subtrees, first, at)?);
             first = middle;
             count = count.saturating_sub(at);
         }
@@ -146,7 +146,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::history::{prove_inclusion, root};
+    use crate::history::{merkle_root, prove_inclusion};
 
     impl Subtrees for BTreeMap<SubtreeId, Digest> {
         fn subtree(&self, id: SubtreeId) -> Result<Digest, StateError> {
@@ -170,8 +170,8 @@ mod tests {
 
             let so_far = &hashes[..=count];
             assert_eq!(
-                root_of(&subtrees, 0, so_far.len() as u64).unwrap(),
-                root(so_far)
+                root_of_range(&subtrees, 0, so_far.len() as u64).unwrap(),
+                merkle_root(so_far)
             );
             for index in 0..so_far.len() {
                 let path = prove_block(&subtrees, index as u64, so_far.len() as u64).unwrap();

@@ -19,10 +19,10 @@ pub(crate) fn unbalanced_assets(
     for (key, value) in writes {
         let now = value
             .as_ref()
-            .and_then(|value| Holding::stored_at(key, value));
+            .and_then(|value| Holding::from_state_entry(key, value));
         let before = below
             .get(key)?
-            .and_then(|value| Holding::stored_at(key, &value));
+            .and_then(|value| Holding::from_state_entry(key, &value));
         for (held, sign) in [(now, 1i128), (before, -1)] {
             let Some(held) = held else { continue };
             let change = changes.entry(held.asset).or_default();

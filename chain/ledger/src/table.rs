@@ -53,12 +53,13 @@ impl<K: TableKey, V: Encode + Decode<()>> Table<K, V> {
 
     /// Returns the state key of an entry, with which a validator can prove it.
     pub fn key(&self, key: &K) -> Key {
-        keys::in_table(self.module, self.name, &key.suffix())
+        keys::table_entry_key(self.module, self.name, &key.suffix())
     }
 
     /// Whether a state key lies in this table.
     pub fn contains(&self, key: &Key) -> bool {
-        keys::in_table(self.module, self.name, &[0; 16]).first_chunk::<16>() == key.first_chunk()
+        keys::table_entry_key(self.module, self.name, &[0; 16]).first_chunk::<16>()
+            == key.first_chunk()
     }
 }
 

@@ -13,7 +13,7 @@ pub const MAX_TRANSACTION: usize = 66 << 10;
 /// Maximum time from the block time to a transaction's expiry, in milliseconds: one day.
 pub const MAX_VALID_MS: u64 = 86_400_000;
 /// Version of the transaction format.
-const VERSION: u8 = 1;
+const TRANSACTION_FORMAT_VERSION: u8 = 1;
 
 /// The action that a transaction requests from a module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -60,7 +60,7 @@ impl Unsigned {
         body: Body,
     ) -> Self {
         Self {
-            version: VERSION,
+            version: TRANSACTION_FORMAT_VERSION,
             chain: chain.0.0,
             sender,
             lane: 0,
@@ -75,12 +75,12 @@ impl Unsigned {
 
     /// Returns the transaction id, which is what the signers sign.
     pub fn id(&self) -> TransactionId {
-        id_of(&encode(self))
+        id_from_signed_bytes(&encode(self))
     }
 }
 
 /// Computes a transaction id from the encoding of its signed part.
-fn id_of(signed: &[u8]) -> TransactionId {
+fn id_from_signed_bytes(signed: &[u8]) -> TransactionId {
     TransactionId(blake3::derive_key("wmall 2026 transaction v1", signed))
 }
 
@@ -140,7 +140,7 @@ impl Transaction {
         let this: Self = decode(bytes)?;
         // The signatures are encoded last, so the signed part is a prefix.
         let signed = bytes.len().saturating_sub(encoded_len(&this.signatures));
-        let id = id_of(bytes.get(..signed).unwrap_or(bytes));
+        let id = id_from_signed_bytes(bytes.get(..signed).unwrap_or(bytes));
         Ok((this, id))
     }
 
@@ -173,7 +173,7 @@ impl Transaction {
             lane,
             ..
         } = this.unsigned;
-        if version != VERSION {
+        if version != TRANSACTION_FORMAT_VERSION {
             return Err(Rejected::Version(version));
         }
         if own != chain.0.0 {

@@ -21,7 +21,7 @@ use crate::range::KeyRange;
 /// Length of a key in bits.
 pub(crate) const KEY_BITS: usize = 256;
 /// Length of the key prefix that identifies an account, in bits.
-pub(crate) const ACCOUNT_BITS: usize = 128;
+pub(crate) const ACCOUNT_PREFIX_BITS: usize = 128;
 
 /// Produces the same hashes as nomt-core's `Blake3Hasher`, but passes a node's 64 bytes in one call, which
 /// takes half the time.
@@ -35,7 +35,7 @@ impl BinaryHash for Blake3 {
     }
 }
 
-fn leaf_of((key, value): (&Key, &Vec<u8>)) -> (Key, [u8; 32]) {
+fn key_and_value_hash((key, value): (&Key, &Vec<u8>)) -> (Key, [u8; 32]) {
     (*key, Hasher::hash_value(value))
 }
 
@@ -50,11 +50,11 @@ pub(crate) fn subtree_root<'a>(
     depth: usize,
     pairs: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>,
 ) -> Node {
-    build_trie::<Hasher>(depth, pairs.into_iter().map(leaf_of), |_| ())
+    build_trie::<Hasher>(depth, pairs.into_iter().map(key_and_value_hash), |_| ())
 }
 
 /// Returns bit `at` of a key, counting from the most significant bit of the first byte.
-pub(crate) fn bit(key: &Key, at: usize) -> bool {
+pub(crate) fn is_bit_set(key: &Key, at: usize) -> bool {
     let byte = key.get(at / 8).copied().unwrap_or(0);
     byte << (at % 8) & 128 != 0
 }
@@ -100,10 +100,10 @@ pub struct BadProof;
 
 /// Proves all entries of an account, or that it has none. `state` must be sorted by key.
 pub fn prove(state: &[(Key, Vec<u8>)], account: &AccountId) -> AccountProof {
-    let (first, last) = keys::range_of(account);
+    let (first, last) = keys::account_key_range(account);
     let has_other_accounts =
         |leaves: &[(Key, Vec<u8>)]| leaves.iter().any(|(key, _)| !(first..=last).contains(key));
-    let (beside, leaves) = descend(state, &first, 0..ACCOUNT_BITS, |left| {
+    let (beside, leaves) = descend_towards_key(state, &first, 0..ACCOUNT_PREFIX_BITS, |left| {
         left.len() > 1 && has_other_accounts(left)
     });
     AccountProof {
@@ -114,7 +114,7 @@ pub fn prove(state: &[(Key, Vec<u8>)], account: &AccountId) -> AccountProof {
 
 /// Proves the value at a key, or that the key is absent. `state` must be sorted by key.
 pub fn prove_key(state: &[(Key, Vec<u8>)], key: &Key) -> KeyProof {
-    let (beside, leaves) = descend(state, key, 0..KEY_BITS, |left| left.len() > 1);
+    let (beside, leaves) = descend_towards_key(state, key, 0..KEY_BITS, |left| left.len() > 1);
     KeyProof {
         beside,
         leaf: leaves.first().cloned(),
@@ -123,7 +123,7 @@ pub fn prove_key(state: &[(Key, Vec<u8>)], key: &Key) -> KeyProof {
 
 /// Descends towards a key through the bit positions in `bits`, while `goes_on` accepts the remaining leaves.
 /// Returns the siblings along the path, and the leaves of the subtree where it stopped.
-pub(crate) fn descend<'a>(
+pub(crate) fn descend_towards_key<'a>(
     state: &'a [(Key, Vec<u8>)],
     towards: &Key,
     bits: Range<usize>,
@@ -137,8 +137,8 @@ pub(crate) fn descend<'a>(
         }
 
         let (zeros, ones) =
-            remaining.split_at(remaining.partition_point(|(key, _)| !bit(key, depth)));
-        let (own, other) = if bit(towards, depth) {
+            remaining.split_at(remaining.partition_point(|(key, _)| !is_bit_set(key, depth)));
+        let (own, other) = if is_bit_set(towards, depth) {
             (ones, zeros)
         } else {
             (zeros, ones)
@@ -153,9 +153,9 @@ pub(crate) fn descend<'a>(
 }
 
 /// Computes the root from the node at the end of the path to a key, and the siblings along that path.
-fn ascend(mut node: Node, towards: &Key, siblings: &[Node]) -> Node {
+fn root_from_proof_path(mut node: Node, towards: &Key, siblings: &[Node]) -> Node {
     for (at, sibling) in siblings.iter().enumerate().rev() {
-        let (left, right) = if bit(towards, at) {
+        let (left, right) = if is_bit_set(towards, at) {
             (*sibling, node)
         } else {
             (node, *sibling)
@@ -178,10 +178,14 @@ impl KeyProof {
     pub fn verify(&self, root: &Digest, key: &Key) -> Result<Option<&[u8]>, BadProof> {
         let depth = self.beside.len();
         let leaf = self.leaf.as_ref();
-        let is_on_path =
-            leaf.is_none_or(|(found, _)| (0..depth).all(|at| bit(found, at) == bit(key, at)));
+        let is_on_path = leaf.is_none_or(|(found, _)| {
+            (0..depth).all(|at| is_bit_set(found, at) == is_bit_set(key, at))
+        });
         let node = subtree_root(depth, leaf.map(|(key, value)| (key, value)));
-        if depth > KEY_BITS || !is_on_path || ascend(node, key, &self.beside) != root.0 {
+        if depth > KEY_BITS
+            || !is_on_path
+            || root_from_proof_path(node, key, &self.beside) != root.0
+        {
             return Err(BadProof);
         }
 
@@ -208,7 +212,7 @@ impl AccountProof {
         root: &Digest,
         id: &AccountId,
     ) -> Result<(Option<Account>, Vec<Holding>), BadProof> {
-        if self.beside.len() > ACCOUNT_BITS {
+        if self.beside.len() > ACCOUNT_PREFIX_BITS {
             return Err(BadProof);
         }
         let AccountPage {
@@ -229,7 +233,7 @@ impl AccountProof {
         id: &AccountId,
         from: Option<&Key>,
     ) -> Result<AccountPage, BadProof> {
-        let (first, last) = keys::range_of(id);
+        let (first, last) = keys::account_key_range(id);
         let from = *from.unwrap_or(&first);
         let depth = self.beside.len();
         if depth > KEY_BITS || !(first..=last).contains(&from) {
@@ -246,7 +250,7 @@ impl AccountProof {
         }
 
         let node = subtree_root(depth, self.leaves.iter().map(|(key, value)| (key, value)));
-        if ascend(node, &from, &self.beside) != root.0 {
+        if root_from_proof_path(node, &from, &self.beside) != root.0 {
             return Err(BadProof);
         }
 

@@ -26,9 +26,9 @@ use crate::{Binding, ProofError};
 
 /// Maximum number of commitments in one proof.
 pub const MAX_COMMITMENTS: usize = 4;
-const BITS: usize = 64;
+const AMOUNT_BITS: usize = 64;
 /// Maximum number of proofs that the library verifies in one batch.
-const MAX_BATCH: usize = 256;
+const MAX_PROOFS_PER_BATCH: usize = 256;
 
 /// A compressed Ristretto point.
 pub type Commitment = [u8; 32];
@@ -41,24 +41,24 @@ fn generators() -> &'static PedersenGens<RistrettoPoint> {
 }
 
 /// Returns the parameters for a proof over `count` commitments, if a proof can have that many.
-fn parameters(count: usize) -> Option<&'static RangeParameters<RistrettoPoint>> {
+fn range_proof_parameters(count: usize) -> Option<&'static RangeParameters<RistrettoPoint>> {
     static ALL: [OnceLock<Option<RangeParameters<RistrettoPoint>>>; 3] =
         [const { OnceLock::new() }; 3];
     let width = (1..=MAX_COMMITMENTS)
         .contains(&count)
         .then(|| count.next_power_of_two())?;
     ALL.get(width.ilog2() as usize)?
-        .get_or_init(|| RangeParameters::init(BITS, width, generators().clone()).ok())
+        .get_or_init(|| RangeParameters::init(AMOUNT_BITS, width, generators().clone()).ok())
         .as_ref()
 }
 
-fn commit(units: Scalar, blinding: Scalar) -> RistrettoPoint {
+fn pedersen_commitment(units: Scalar, blinding: Scalar) -> RistrettoPoint {
     // Cannot fail: the generators expect exactly one blinding factor.
     generators().commit(&units, &[blinding]).unwrap_or_default()
 }
 
 /// Decompresses a commitment. Rejects invalid encodings and the identity.
-fn point(commitment: &Commitment) -> Option<RistrettoPoint> {
+fn decompress_commitment(commitment: &Commitment) -> Option<RistrettoPoint> {
     CompressedRistretto(*commitment)
         .decompress()
         .filter(|point| !point.is_identity())
@@ -74,7 +74,7 @@ pub struct Opening {
 }
 
 impl Opening {
-    fn blinding(&self) -> Scalar {
+    fn blinding_factor(&self) -> Scalar {
         let mut wide = [0; 64];
         blake3::Hasher::new_derive_key("wmall 2026 blinding v1")
             .update(&self.seed)
@@ -85,13 +85,15 @@ impl Opening {
 
     /// Returns the commitment.
     pub fn commitment(&self) -> Commitment {
-        commit(self.units.into(), self.blinding()).compress().0
+        pedersen_commitment(self.units.into(), self.blinding_factor())
+            .compress()
+            .0
     }
 }
 
 /// Returns the difference between the blinding factors of inputs and outputs, for [`balances`].
 pub fn offset(inputs: &[Opening], outputs: &[Opening]) -> [u8; 32] {
-    let sum = |all: &[Opening]| all.iter().map(Opening::blinding).sum::<Scalar>();
+    let sum = |all: &[Opening]| all.iter().map(Opening::blinding_factor).sum::<Scalar>();
     (sum(inputs) - sum(outputs)).to_bytes()
 }
 
@@ -104,11 +106,18 @@ pub fn balances(
     offset: &[u8; 32],
 ) -> bool {
     let check = || {
-        let sum = |all: &[Commitment]| all.iter().map(point).sum::<Option<RistrettoPoint>>();
+        let sum = |all: &[Commitment]| {
+            all.iter()
+                .map(decompress_commitment)
+                .sum::<Option<RistrettoPoint>>()
+        };
         let public = Scalar::from(outputs.1) - Scalar::from(inputs.1);
         Some(
             sum(inputs.0)? - sum(outputs.0)?
-                == commit(public, Scalar::from_canonical_bytes(*offset).into_option()?),
+                == pedersen_commitment(
+                    public,
+                    Scalar::from_canonical_bytes(*offset).into_option()?,
+                ),
         )
     };
     check().unwrap_or(false)
@@ -120,7 +129,9 @@ pub fn proof_length(count: usize) -> usize {
         0 => 0,
         _ => {
             1 + 32
-                * (6 + 2 * (BITS * count.min(MAX_COMMITMENTS).next_power_of_two()).ilog2() as usize)
+                * (6 + 2
+                    * (AMOUNT_BITS * count.min(MAX_COMMITMENTS).next_power_of_two()).ilog2()
+                        as usize)
         }
     }
 }
@@ -132,16 +143,21 @@ fn transcript(binding: &Binding) -> Transcript {
 }
 
 /// Pads a list to a power of two, as the library requires, by repeating its last item.
-fn padded<T: Clone>(mut all: Vec<T>) -> Vec<T> {
+fn pad_to_power_of_two<T: Clone>(mut all: Vec<T>) -> Vec<T> {
     if let Some(last) = all.last().cloned() {
         all.resize(all.len().next_power_of_two(), last);
     }
     all
 }
 
-fn statement(commitments: &[Commitment]) -> Option<RangeStatement<RistrettoPoint>> {
-    let parameters = parameters(commitments.len())?.clone();
-    let points = padded(commitments.iter().map(point).collect::<Option<_>>()?);
+fn range_statement(commitments: &[Commitment]) -> Option<RangeStatement<RistrettoPoint>> {
+    let parameters = range_proof_parameters(commitments.len())?.clone();
+    let points = pad_to_power_of_two(
+        commitments
+            .iter()
+            .map(decompress_commitment)
+            .collect::<Option<_>>()?,
+    );
     let minimums = vec![None; points.len()];
     RangeStatement::init(parameters, points, minimums, None).ok()
 }
@@ -156,14 +172,15 @@ pub fn prove(
     openings: &[Opening],
     entropy: [u8; 32],
 ) -> Result<Vec<u8>, ProofError> {
-    let statement = statement(&Vec::from_iter(openings.iter().map(Opening::commitment)));
+    let statement = range_statement(&Vec::from_iter(openings.iter().map(Opening::commitment)));
     let statement =
-        statement.ok_or_else(|| ProofError::of("a range proof covers 1 to 4 amounts"))?;
+        statement.ok_or_else(|| ProofError::from_reason("a range proof covers 1 to 4 amounts"))?;
 
     let secrets = openings
         .iter()
-        .map(|opening| CommitmentOpening::new(opening.units, vec![opening.blinding()]));
-    let witness = RangeWitness::init(padded(secrets.collect())).map_err(ProofError::of)?;
+        .map(|opening| CommitmentOpening::new(opening.units, vec![opening.blinding_factor()]));
+    let witness = RangeWitness::init(pad_to_power_of_two(secrets.collect()))
+        .map_err(ProofError::from_reason)?;
 
     let mut random = ChaCha20Rng::from_seed(entropy);
     let proof = RistrettoRangeProof::prove_with_rng(
@@ -172,7 +189,7 @@ pub fn prove(
         &witness,
         &mut random,
     );
-    Ok(proof.map_err(ProofError::of)?.to_bytes())
+    Ok(proof.map_err(ProofError::from_reason)?.to_bytes())
 }
 
 /// A range proof, with the commitments and the transaction that it applies to.
@@ -201,7 +218,7 @@ pub fn verify(claims: &[RangeClaim]) -> Vec<bool> {
                 count.next_power_of_two() == width && claim.proof.len() == proof_length(count);
             if fits
                 && claim.proof.first() == Some(&(ExtensionDegree::DefaultPedersen as u8))
-                && let Some((statement, proof)) = statement(&claim.commitments)
+                && let Some((statement, proof)) = range_statement(&claim.commitments)
                     .zip(RistrettoRangeProof::from_bytes(&claim.proof).ok())
             {
                 places.push((&claim.binding, valid));
@@ -210,9 +227,11 @@ pub fn verify(claims: &[RangeClaim]) -> Vec<bool> {
             }
         }
 
-        let batches = places
-            .chunks_mut(MAX_BATCH)
-            .zip(statements.chunks(MAX_BATCH).zip(proofs.chunks(MAX_BATCH)));
+        let batches = places.chunks_mut(MAX_PROOFS_PER_BATCH).zip(
+            statements
+                .chunks(MAX_PROOFS_PER_BATCH)
+                .zip(proofs.chunks(MAX_PROOFS_PER_BATCH)),
+        );
         for (places, (statements, proofs)) in batches {
             if !verify_batch(places, statements, proofs) && places.len() > 1 {
                 for (place, (statement, proof)) in places
@@ -252,10 +271,10 @@ fn verify_batch(
 /// Parses valid claims, and returns a function that only runs the library's batch verification on
 /// them. Benchmarks use it as a baseline.
 #[doc(hidden)]
-pub fn library_batch(claims: &[RangeClaim]) -> impl Fn() -> bool {
+pub fn baseline_batch_verifier(claims: &[RangeClaim]) -> impl Fn() -> bool {
     let statements: Vec<_> = claims
         .iter()
-        .filter_map(|claim| statement(&claim.commitments))
+        .filter_map(|claim| range_statement(&claim.commitments))
         .collect();
     let proofs: Vec<_> = claims
         .iter()
@@ -399,7 +418,9 @@ mod tests {
         ));
 
         let commitments = vec![
-            commit(-Scalar::ONE, outputs[0].blinding()).compress().0,
+            pedersen_commitment(-Scalar::ONE, outputs[0].blinding_factor())
+                .compress()
+                .0,
             outputs[1].commitment(),
         ];
         assert!(balances((&from, 0), (&commitments, 0), &offset));
@@ -419,7 +440,8 @@ mod tests {
     #[test]
     fn amounts_use_the_base_point_of_ristretto255() {
         let multiple = |units: u64| {
-            data_encoding::HEXLOWER.encode(&commit(units.into(), Scalar::ZERO).compress().0)
+            data_encoding::HEXLOWER
+                .encode(&pedersen_commitment(units.into(), Scalar::ZERO).compress().0)
         };
         assert_eq!(
             multiple(1),

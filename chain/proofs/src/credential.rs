@@ -16,18 +16,18 @@ use crate::{Binding, ProofError};
 /// Maximum number of signed messages.
 pub const MAX_MESSAGES: usize = 16;
 /// Length of a holder's commitment with its proof.
-pub const REQUEST_BYTES: usize = POINT_BYTES + 3 * SCALAR_BYTES;
+pub const REQUEST_BYTES: usize = G1_POINT_BYTES + 3 * SCALAR_BYTES;
 /// Length of a signature.
-pub const SIGNATURE_BYTES: usize = POINT_BYTES + SCALAR_BYTES;
+pub const SIGNATURE_BYTES: usize = G1_POINT_BYTES + SCALAR_BYTES;
 /// Length of a pseudonym.
-pub const PSEUDONYM_BYTES: usize = POINT_BYTES;
-const POINT_BYTES: usize = 48;
+pub const PSEUDONYM_BYTES: usize = G1_POINT_BYTES;
+const G1_POINT_BYTES: usize = 48;
 const SCALAR_BYTES: usize = 32;
 
 /// Whether `bytes` start with `count` points of G1, none of them the identity. The library accepts the identity, with
 /// which anyone could forge a proof.
-fn starts_with_points(bytes: &[u8], count: usize) -> bool {
-    let is_valid = |point: &[u8; POINT_BYTES]| {
+fn starts_with_valid_g1_points(bytes: &[u8], count: usize) -> bool {
+    let is_valid = |point: &[u8; G1_POINT_BYTES]| {
         G1Affine::from_compressed(point)
             .into_option()
             .is_some_and(|point| !bool::from(point.is_identity()))
@@ -39,20 +39,20 @@ fn starts_with_points(bytes: &[u8], count: usize) -> bool {
         .is_some_and(|points| points.iter().all(is_valid))
 }
 
-fn public_key(bytes: &[u8]) -> Option<BBSplusPublicKey> {
+fn parse_issuer_public_key(bytes: &[u8]) -> Option<BBSplusPublicKey> {
     let point = G2Affine::from_compressed(bytes.try_into().ok()?).into_option()?;
     (!bool::from(point.is_identity())).then(|| BBSplusPublicKey::from_bytes(bytes).ok())?
 }
 
 /// Whether `bytes` are an issuer's public key.
 pub fn is_issuer_key(bytes: &[u8]) -> bool {
-    public_key(bytes).is_some()
+    parse_issuer_public_key(bytes).is_some()
 }
 
 /// Returns zero as the issuer's contribution to the holder's secret, so that a pseudonym stays the
 /// same from one credential to the next.
-fn no_entropy() -> Result<PseudonymSecret, ProofError> {
-    PseudonymSecret::from_bytes(&[0; SCALAR_BYTES]).map_err(ProofError::of)
+fn zero_issuer_entropy() -> Result<PseudonymSecret, ProofError> {
+    PseudonymSecret::from_bytes(&[0; SCALAR_BYTES]).map_err(ProofError::from_reason)
 }
 
 /// An issuer's secret key.
@@ -71,7 +71,7 @@ impl IssuerKey {
             None,
         )
         .map(Self)
-        .map_err(ProofError::of)
+        .map_err(ProofError::from_reason)
     }
 
     /// Returns the public key.
@@ -90,8 +90,8 @@ impl IssuerKey {
         header: &[u8],
         messages: &[Vec<u8>],
     ) -> Result<Vec<u8>, ProofError> {
-        if request.len() != REQUEST_BYTES || !starts_with_points(request, 1) {
-            return Err(ProofError::of("the holder's request is malformed"));
+        if request.len() != REQUEST_BYTES || !starts_with_valid_g1_points(request, 1) {
+            return Err(ProofError::from_reason("the holder's request is malformed"));
         }
 
         let secret = self.0.private_key();
@@ -102,11 +102,11 @@ impl IssuerKey {
             Some(request),
             1,
             Some(header),
-            &no_entropy()?,
+            &zero_issuer_entropy()?,
             Some(messages),
         )
         .map(|signature| signature.to_bytes().into())
-        .map_err(ProofError::of)
+        .map_err(ProofError::from_reason)
     }
 }
 
@@ -120,12 +120,12 @@ pub type HolderSecret = [u8; 2 * SCALAR_BYTES];
 /// Fails only if the library does.
 pub fn request() -> Result<(HolderSecret, Vec<u8>), ProofError> {
     let secret = PseudonymSecret::random();
-    let (request, blind) =
-        Commitment::<Suite>::commit_with_nym(None, vec![secret.clone()]).map_err(ProofError::of)?;
+    let (request, blind) = Commitment::<Suite>::commit_with_nym(None, vec![secret.clone()])
+        .map_err(ProofError::from_reason)?;
     let both = [secret.to_bytes(), blind.to_bytes()].concat();
     Ok((
         both.try_into()
-            .map_err(|_| ProofError::of("a scalar has another length"))?,
+            .map_err(|_| ProofError::from_reason("a scalar has another length"))?,
         request.to_bytes(),
     ))
 }
@@ -148,29 +148,32 @@ pub struct Credential {
 pub fn proof_length(hidden: usize) -> usize {
     // A proof has three points, and one scalar for each hidden message. Of its six other scalars,
     // four are in every BBS proof, and two hide the holder's secret and its blinding factor.
-    3 * POINT_BYTES + (hidden.min(MAX_MESSAGES) + 6) * SCALAR_BYTES
+    3 * G1_POINT_BYTES + (hidden.min(MAX_MESSAGES) + 6) * SCALAR_BYTES
 }
 
 impl Credential {
     /// Parses the issuer's key, the holder's secret and the blinding factor.
-    fn parts(&self) -> Result<(BBSplusPublicKey, Vec<PseudonymSecret>, BlindFactor), ProofError> {
-        let key = public_key(&self.issuer_key).filter(|_| starts_with_points(&self.signature, 1));
+    fn parse_key_and_secrets(
+        &self,
+    ) -> Result<(BBSplusPublicKey, Vec<PseudonymSecret>, BlindFactor), ProofError> {
+        let key = parse_issuer_public_key(&self.issuer_key)
+            .filter(|_| starts_with_valid_g1_points(&self.signature, 1));
         let (Some(key), [secret, blind]) = (key, self.secret.as_chunks().0) else {
-            return Err(ProofError::of("the credential is malformed"));
+            return Err(ProofError::from_reason("the credential is malformed"));
         };
 
-        let secret = PseudonymSecret::from_bytes(secret).map_err(ProofError::of)?;
+        let secret = PseudonymSecret::from_bytes(secret).map_err(ProofError::from_reason)?;
         Ok((
             key,
             vec![secret],
-            BlindFactor::from_bytes(blind).map_err(ProofError::of)?,
+            BlindFactor::from_bytes(blind).map_err(ProofError::from_reason)?,
         ))
     }
 
     /// Whether the issuer has signed these messages for this secret.
     pub fn is_valid(&self) -> bool {
         let check = || {
-            let (key, secret, blind) = self.parts().ok()?;
+            let (key, secret, blind) = self.parse_key_and_secrets().ok()?;
             let signature =
                 BlindSignature::<Suite>::from_bytes(self.signature.as_slice().try_into().ok()?)
                     .ok()?;
@@ -194,7 +197,7 @@ impl Credential {
         context: &[u8],
         disclosed: &[usize],
     ) -> Result<(Vec<u8>, Vec<u8>), ProofError> {
-        let (key, secret, blind) = self.parts()?;
+        let (key, secret, blind) = self.parse_key_and_secrets()?;
         let (proof, pseudonym) = PoKSignature::<Suite>::proof_gen_with_nym(
             &key,
             &self.signature,
@@ -208,7 +211,7 @@ impl Credential {
             None,
             Some(&blind),
         )
-        .map_err(ProofError::of)?;
+        .map_err(ProofError::from_reason)?;
         Ok((pseudonym.to_bytes(), proof.to_bytes()))
     }
 }
@@ -247,11 +250,12 @@ impl Showing {
         let check = || {
             let fits =
                 count <= MAX_MESSAGES && self.proof.len() == proof_length(count - indexes.len());
-            (fits && self.pseudonym.len() == POINT_BYTES).then_some(())?;
-            (starts_with_points(&self.proof, 3) && starts_with_points(&self.pseudonym, 1))
-                .then_some(())?;
+            (fits && self.pseudonym.len() == G1_POINT_BYTES).then_some(())?;
+            (starts_with_valid_g1_points(&self.proof, 3)
+                && starts_with_valid_g1_points(&self.pseudonym, 1))
+            .then_some(())?;
 
-            let key = public_key(&self.issuer_key)?;
+            let key = parse_issuer_public_key(&self.issuer_key)?;
             let pseudonym = BBSplusPseudonym::from_bytes(&self.pseudonym).ok()?;
             let proof = PoKSignature::<Suite>::from_bytes(&self.proof).ok()?;
 

@@ -27,7 +27,7 @@ pub type Binding = [u8; 32];
 pub struct ProofError(String);
 
 impl ProofError {
-    fn of(why: impl std::fmt::Display) -> Self {
+    fn from_reason(why: impl std::fmt::Display) -> Self {
         Self(why.to_string())
     }
 }

@@ -97,7 +97,7 @@ impl Certificate {
         set: &ValidatorSet,
         checker: &dyn Checker,
     ) -> Result<(), BadCertificate> {
-        self.vote.check_form(set)?;
+        self.vote.check_epoch_and_view(set)?;
         // Check the sizes first, so that an oversized certificate costs no signature checks.
         if self.signers.len() != set.size().div_ceil(8)
             || self.seats().count() != self.signatures.len()

@@ -21,7 +21,7 @@ pub enum CodecError {
     Trailing(usize),
 }
 
-fn config() -> Configuration<LittleEndian, Fixint, Limit<MAX_MESSAGE>> {
+fn bincode_config() -> Configuration<LittleEndian, Fixint, Limit<MAX_MESSAGE>> {
     bincode::config::standard()
         .with_fixed_int_encoding()
         .with_limit::<MAX_MESSAGE>()
@@ -54,7 +54,7 @@ pub(crate) fn decode_versioned<T: Decode<()>>(version: u8, bytes: &[u8]) -> Resu
 /// Decodes a value and rejects trailing bytes. A claimed length above [`MAX_MESSAGE`] fails without
 /// allocating.
 pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
-    let (value, used) = bincode::decode_from_slice(bytes, config())
+    let (value, used) = bincode::decode_from_slice(bytes, bincode_config())
         .map_err(|e| CodecError::Malformed(describe_decode_error(e)))?;
     match bytes.len() - used {
         0 => Ok(value),

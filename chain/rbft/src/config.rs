@@ -124,16 +124,16 @@ impl Config {
     /// This is the first checkpoint boundary at least one window after `asked`, so no replica can vote beyond
     /// it before learning of the change.
     pub fn epoch_end(&self, asked: Sequence) -> Sequence {
-        self.boundary_from(asked.plus(self.window()))
+        self.checkpoint_boundary_at_or_after(asked.plus(self.window()))
     }
 
     /// Whether `sequence` is a checkpoint boundary.
-    pub(crate) fn is_boundary(&self, sequence: Sequence) -> bool {
+    pub(crate) fn is_checkpoint_boundary(&self, sequence: Sequence) -> bool {
         sequence.0.is_multiple_of(self.checkpoint_interval)
     }
 
     /// Returns the first checkpoint boundary at or after `sequence`.
-    pub(crate) fn boundary_from(&self, sequence: Sequence) -> Sequence {
+    pub(crate) fn checkpoint_boundary_at_or_after(&self, sequence: Sequence) -> Sequence {
         let interval = self.checkpoint_interval;
         Sequence(sequence.0.div_ceil(interval).saturating_mul(interval))
     }

@@ -27,7 +27,7 @@ impl Rbft {
         };
         let slots: Vec<String> = self.log.iter().map(slot).collect();
 
-        let waiting = self.batches.waiting().count();
+        let waiting = self.batches.awaiting_commit().count();
         let pending = self.epoch_end();
         let next = self.proposer.next();
         let high = self.voting_ceiling();
@@ -86,7 +86,7 @@ impl Rbft {
     /// Counts the entries held because of one peer, to check the per-peer memory bound. Returns the numbers
     /// of votes (including view-change entries), batches and batch reports.
     pub fn held_for(&self, key: &PublicKey) -> [usize; 3] {
-        let batches = self.batches.held_for(key);
+        let batches = self.batches.count_charged_to_peer(key);
         let Some(seat) = self.member.durable().set.seat_of(key) else {
             return [0, batches, 0];
         };

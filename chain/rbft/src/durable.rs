@@ -111,7 +111,7 @@ pub struct Durable {
 }
 
 /// Number of past epochs whose last checkpoint is kept, for replicas that are still in one of them.
-const MAX_ENDED_EPOCHS: usize = 1024;
+const MAX_KEPT_EPOCH_END_CHECKPOINTS: usize = 1024;
 
 impl Durable {
     /// Returns the initial state of a new chain.
@@ -192,7 +192,7 @@ impl Durable {
                 if let Some(ended) = ended {
                     self.ended.insert(ended.vote.epoch, ended.clone());
                 }
-                while self.ended.len() > MAX_ENDED_EPOCHS {
+                while self.ended.len() > MAX_KEPT_EPOCH_END_CHECKPOINTS {
                     self.ended.pop_first();
                 }
 

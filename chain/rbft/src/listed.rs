@@ -33,7 +33,7 @@ impl BatchIndex {
             .map(|(_, sequence)| *sequence)
     }
 
-    pub(crate) fn lists(&self, digest: &Digest) -> bool {
+    pub(crate) fn contains_batch(&self, digest: &Digest) -> bool {
         self.sequences_of(digest).next().is_some()
     }
 }
@@ -114,7 +114,7 @@ impl<T: Proposed> SequenceMap<T> {
 
     /// Whether any proposal in the map lists the batch.
     pub fn lists(&self, digest: &Digest) -> bool {
-        self.batch_index.lists(digest)
+        self.batch_index.contains_batch(digest)
     }
 
     /// Checks that the batch index matches a full recomputation.

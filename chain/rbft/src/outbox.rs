@@ -65,7 +65,7 @@ mod tests {
     use super::*;
     use crate::ids::{Digest, Sequence};
 
-    fn drop_of(n: u8) -> Output {
+    fn drop_batch_output(n: u8) -> Output {
         Output::DropBatch(Digest([n; 32]))
     }
 
@@ -75,29 +75,35 @@ mod tests {
         let record = |n| Record::Archived(Sequence(n));
         let persist = |n| Output::Persist(record(n));
         let records = outbox.take(vec![
-            drop_of(0),
+            drop_batch_output(0),
             persist(1),
             persist(2),
-            drop_of(1),
+            drop_batch_output(1),
             persist(3),
-            drop_of(2),
+            drop_batch_output(2),
         ]);
         assert_eq!(records, [record(1), record(2), record(3)]);
-        assert_eq!((outbox.pop(), outbox.pop()), (Some(drop_of(0)), None));
+        assert_eq!(
+            (outbox.pop(), outbox.pop()),
+            (Some(drop_batch_output(0)), None)
+        );
 
         outbox.synced(1);
         assert_eq!(outbox.pop(), None);
 
         outbox.synced(1);
-        assert_eq!((outbox.pop(), outbox.pop()), (Some(drop_of(1)), None));
+        assert_eq!(
+            (outbox.pop(), outbox.pop()),
+            (Some(drop_batch_output(1)), None)
+        );
 
-        assert!(outbox.take(vec![drop_of(3)]).is_empty());
+        assert!(outbox.take(vec![drop_batch_output(3)]).is_empty());
         assert_eq!(outbox.pop(), None, "the order stays");
 
         outbox.synced(1);
         assert_eq!(
             (outbox.pop(), outbox.pop(), outbox.len()),
-            (Some(drop_of(2)), Some(drop_of(3)), 0)
+            (Some(drop_batch_output(2)), Some(drop_batch_output(3)), 0)
         );
     }
 }

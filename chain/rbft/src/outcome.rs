@@ -118,7 +118,7 @@ mod tests {
         }
     }
 
-    fn change(seat: u16, stable: Option<u64>, prepared: &[(u64, u64, u64)]) -> ViewChange {
+    fn view_change(seat: u16, stable: Option<u64>, prepared: &[(u64, u64, u64)]) -> ViewChange {
         let prepared = prepared.iter().map(|&(view, sequence, time)| Prepared {
             proposal: proposal(sequence, time),
             certificate: certificate(VoteKind::Prepare, view, sequence),
@@ -139,9 +139,9 @@ mod tests {
     #[test]
     fn new_view_repeats_possibly_committed_proposals() {
         let changes = [
-            change(0, Some(10), &[(4, 11, 1), (2, 12, 2), (5, 15, 3)]),
-            change(1, None, &[(1, 9, 4), (3, 12, 5)]),
-            change(2, Some(5), &[(6, 7, 6), (1, 11, 7)]),
+            view_change(0, Some(10), &[(4, 11, 1), (2, 12, 2), (5, 15, 3)]),
+            view_change(1, None, &[(1, 9, 4), (3, 12, 5)]),
+            view_change(2, Some(5), &[(6, 7, 6), (1, 11, 7)]),
         ];
 
         let outcome = NewViewPlan::of(EPOCH, Sequence(0), &changes);
@@ -161,9 +161,9 @@ mod tests {
     #[test]
     fn view_without_checkpoint_starts_at_epoch_base() {
         let changes = [
-            change(0, None, &[]),
-            change(1, None, &[]),
-            change(3, None, &[]),
+            view_change(0, None, &[]),
+            view_change(1, None, &[]),
+            view_change(3, None, &[]),
         ];
         let outcome = NewViewPlan::of(EPOCH, Sequence(40), &changes);
         assert_eq!(

@@ -8,7 +8,7 @@ mod views;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::*;
-use crate::handle::batch::Overdue;
+use crate::handle::batch::OverdueBatchOutcome;
 use crate::validators::tests::{set, signer};
 use crate::vote::tests::CHAIN;
 
@@ -407,7 +407,7 @@ fn no_votes_at_or_below_a_certified_checkpoint() {
         };
         let vote = vote.sign(&CHAIN, Seat(0), &signer(0));
         replica.propose_handler().on_pre_prepare(proposal, vote);
-        replica.vote_handler().advance(Sequence(sequence));
+        replica.vote_handler().advance_voting_at(Sequence(sequence));
         std::mem::take(replica.member.outputs())
             .iter()
             .map(output_name)
@@ -615,14 +615,16 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
         .batch_handler()
         .on_batch(keys[1], batch.digest(), batch);
     replica.batch_handler().on_stored(digest, false);
-    replica.batches.report(Seat(1), &[digest], 9);
+    replica.batches.record_stored_by_peer(Seat(1), &[digest], 9);
 
     let mut now = 1000;
     let mut tick = |replica: &mut Rbft| {
         now += 2_000;
         replica.member.outputs().clear();
         replica.member.advance_to(Time(now));
-        if replica.batch_handler().forward_overdue(Time(now + 2_000)) == Overdue::PassedOver {
+        if replica.batch_handler().forward_overdue(Time(now + 2_000))
+            == OverdueBatchOutcome::PassedOver
+        {
             replica.change_view(replica.view().next(), ViewCause::Standstill);
         }
 
@@ -653,7 +655,7 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
         "two have it, and one of them may lie"
     );
 
-    replica.batches.report(Seat(2), &[digest], 9);
+    replica.batches.record_stored_by_peer(Seat(2), &[digest], 9);
     assert_eq!(tick(&mut replica), (vec![], 1), "three do");
 }
 
@@ -682,7 +684,7 @@ fn starting_replica_does_not_vote_until_a_quorum_responds() {
 fn locating_reports_negotiating_only_at_startup() {
     let mut replica = isolated_replica(2, Durable::new(set(4)), None);
     for (first, word) in [(true, "negotiating"), (false, "locating")] {
-        replica.recovery_handler().locate(first);
+        replica.recovery_handler().query_peer_checkpoints(first);
         assert_eq!(replica.doing(), word);
     }
 }
@@ -772,7 +774,11 @@ fn already_executed_batch_is_dropped_on_arrival() {
     }
 
     assert_eq!(
-        replica.batches.waiting().copied().collect::<Vec<_>>(),
+        replica
+            .batches
+            .awaiting_commit()
+            .copied()
+            .collect::<Vec<_>>(),
         [digests[1]]
     );
     assert!(
@@ -782,7 +788,7 @@ fn already_executed_batch_is_dropped_on_arrival() {
             .contains(&Output::DropBatch(digests[0])),
         "nothing makes room for more of them"
     );
-    assert!(!replica.batches.knows(&digests[0]));
+    assert!(!replica.batches.has_received(&digests[0]));
 
     // A batch that was removed while it was being written is dropped too.
     replica.member.outputs().clear();
@@ -830,7 +836,7 @@ fn checkpoint_from_a_past_epoch_is_ignored() {
     let mut replica = isolated_replica(1, durable, Some(change));
 
     replica.on_checkpoint_certified(checkpoint(400));
-    assert_eq!(replica.checkpoints.ahead(), None);
+    assert_eq!(replica.checkpoints.certificate_ahead_of_execution(), None);
 
     let view = View(1);
     let prepared = Vec::new();

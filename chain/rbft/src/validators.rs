@@ -78,7 +78,7 @@ impl ValidatorSet {
     }
 
     /// Returns the same validators with another epoch number.
-    pub(crate) fn in_epoch(self, epoch: Epoch) -> Self {
+    pub(crate) fn with_epoch(self, epoch: Epoch) -> Self {
         Self { epoch, ..self }
     }
 

@@ -11,11 +11,11 @@ use crate::validators::ValidatorSet;
 use crate::vote::tests::{CHAIN, vote};
 use crate::vote::{SignedVote, Vote, VoteKind};
 
-const FORMATS: &str = include_str!("../../../docs/formats.md");
+const FORMATS_DOCUMENT: &str = include_str!("../../../docs/formats.md");
 
 /// Returns the test vector in the table row that starts with `row`.
 fn test_vector(row: &str) -> &'static str {
-    let line = FORMATS
+    let line = FORMATS_DOCUMENT
         .lines()
         .find(|line| line.starts_with(&format!("| {row}")));
     let line = line.unwrap_or_else(|| panic!("docs/formats.md has no row {row:?}"));

@@ -124,7 +124,7 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
             .iter()
             .try_for_each(|entry| rules.verify_pqc_entry(entry))?,
         Message::Archived { epoch, .. } => {
-            rules.set(*epoch)?;
+            rules.validator_set(*epoch)?;
         }
         Message::Stored(_)
         | Message::FetchBatches(_)
@@ -143,7 +143,7 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
 }
 
 impl Rules<'_> {
-    fn set(&self, epoch: Epoch) -> Result<&ValidatorSet, Rejected> {
+    fn validator_set(&self, epoch: Epoch) -> Result<&ValidatorSet, Rejected> {
         self.sets.get(epoch).ok_or(Rejected::UnknownEpoch(epoch))
     }
 
@@ -164,7 +164,11 @@ impl Rules<'_> {
         if vote.vote.kind != kind {
             return Err(Rejected::Mismatch);
         }
-        Ok(vote.verify(self.chain, self.set(vote.vote.epoch)?, self.checker)?)
+        Ok(vote.verify(
+            self.chain,
+            self.validator_set(vote.vote.epoch)?,
+            self.checker,
+        )?)
     }
 
     fn verify_certificate(
@@ -175,7 +179,11 @@ impl Rules<'_> {
         if certificate.vote.kind != kind {
             return Err(Rejected::Mismatch);
         }
-        Ok(certificate.verify(self.chain, self.set(certificate.vote.epoch)?, self.checker)?)
+        Ok(certificate.verify(
+            self.chain,
+            self.validator_set(certificate.vote.epoch)?,
+            self.checker,
+        )?)
     }
 
     /// Checks that a vote is for this proposal, and that the proposal is within the batch limit.
@@ -194,7 +202,7 @@ impl Rules<'_> {
     /// Verifies a pre-prepare: the vote must be the primary's prepare vote for the proposal.
     fn verify_pre_prepare(&self, proposal: &Proposal, vote: &SignedVote) -> Result<(), Rejected> {
         self.check_vote_matches(&vote.vote, proposal)?;
-        if self.set(vote.vote.epoch)?.primary(vote.vote.view) != vote.seat {
+        if self.validator_set(vote.vote.epoch)?.primary(vote.vote.view) != vote.seat {
             return Err(Rejected::NotPrimary);
         }
         self.verify_vote(vote, VoteKind::Prepare)
@@ -206,7 +214,7 @@ impl Rules<'_> {
     }
 
     fn verify_view_change(&self, change: &ViewChange) -> Result<(), Rejected> {
-        let set = self.set(change.epoch)?;
+        let set = self.validator_set(change.epoch)?;
         let key = set.key(change.seat).ok_or(BadVote::Seat(change.seat))?;
         if !self
             .checker
@@ -258,7 +266,7 @@ impl Rules<'_> {
     }
 
     fn verify_new_view(&self, new_view: &NewView) -> Result<(), Rejected> {
-        let set = self.set(new_view.epoch)?;
+        let set = self.validator_set(new_view.epoch)?;
         let primary = set.primary(new_view.view);
         let key = set.key(primary).ok_or(BadVote::Seat(primary))?;
         if !self.checker.check(

@@ -112,7 +112,7 @@ impl Vote {
     }
 
     /// Checks the epoch and the view, but no signature.
-    pub(crate) fn check_form(&self, set: &ValidatorSet) -> Result<(), BadVote> {
+    pub(crate) fn check_epoch_and_view(&self, set: &ValidatorSet) -> Result<(), BadVote> {
         if self.epoch != set.epoch() {
             return Err(BadVote::Epoch {
                 found: self.epoch,
@@ -134,7 +134,7 @@ impl SignedVote {
         set: &ValidatorSet,
         checker: &dyn Checker,
     ) -> Result<(), BadVote> {
-        self.vote.check_form(set)?;
+        self.vote.check_epoch_and_view(set)?;
         let key = set.key(self.seat).ok_or(BadVote::Seat(self.seat))?;
         if checker.check(key, &self.vote.signing_bytes(chain), &self.signature) {
             Ok(())

@@ -111,7 +111,7 @@ impl Statement {
         }
 
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
-        if fee > 0 && self.is_own(&payer) && self.fee_asset == self.holding.asset {
+        if fee > 0 && self.is_statement_account(&payer) && self.fee_asset == self.holding.asset {
             self.record_change((by, time), fee_pot(), |has| has.checked_sub(fee))?;
         }
         Ok(())
@@ -183,10 +183,14 @@ impl Statement {
             _ => return Ok(()),
         };
 
-        if let Some(from) = from.filter(|from| asset == self.holding.asset && self.is_own(from)) {
+        if let Some(from) =
+            from.filter(|from| asset == self.holding.asset && self.is_statement_account(from))
+        {
             self.record_change(at, to.unwrap_or(from), |has| has.checked_sub(units))?;
         }
-        if let Some(to) = to.filter(|to| asset == self.holding.asset && self.is_own(to)) {
+        if let Some(to) =
+            to.filter(|to| asset == self.holding.asset && self.is_statement_account(to))
+        {
             self.record_change(at, from.unwrap_or(to), |has| has.checked_add(units))?;
         }
         Ok(())
@@ -194,7 +198,7 @@ impl Statement {
 
     /// Whether `id` refers to the statement's account. Balances are keyed by a prefix of the
     /// account id, so only the prefixes are compared.
-    fn is_own(&self, id: &AccountId) -> bool {
+    fn is_statement_account(&self, id: &AccountId) -> bool {
         id.prefix() == self.account.prefix()
     }
 
@@ -208,19 +212,19 @@ impl Statement {
         match act {
             Act::Transfer { asset, outputs } if asset == held => {
                 for (to, units) in outputs {
-                    if self.is_own(&sender) {
+                    if self.is_statement_account(&sender) {
                         self.record_change(at, to, |has| has.checked_sub(units))?;
                     }
-                    if self.is_own(&to) {
+                    if self.is_statement_account(&to) {
                         self.record_change(at, sender, |has| has.checked_add(units))?;
                     }
                 }
                 Ok(())
             }
-            Act::Issue { asset, to, units } if asset == held && self.is_own(&to) => {
+            Act::Issue { asset, to, units } if asset == held && self.is_statement_account(&to) => {
                 self.record_change(at, to, |has| has.checked_add(units))
             }
-            Act::Burn { asset, units } if asset == held && self.is_own(&sender) => {
+            Act::Burn { asset, units } if asset == held && self.is_statement_account(&sender) => {
                 self.record_change(at, sender, |has| has.checked_sub(units))
             }
             Act::Schedule {
@@ -229,12 +233,12 @@ impl Statement {
                 units,
                 at_ms,
             } if asset == held => {
-                if self.is_own(&to) {
+                if self.is_statement_account(&to) {
                     self.waiting
                         .insert((Time(at_ms), self.scheduled_count), (at.0, units));
                     self.scheduled_count = self.scheduled_count.saturating_add(1);
                 }
-                if self.is_own(&sender) {
+                if self.is_statement_account(&sender) {
                     self.record_change(at, scheduled_account(), |has| has.checked_sub(units))
                 } else {
                     Ok(())

@@ -320,7 +320,9 @@ impl Adversary {
                 )
             }
             Message::Pqc(mut entries) => {
-                entries.iter_mut().for_each(|entry| forge(entry, random));
+                entries
+                    .iter_mut()
+                    .for_each(|entry| corrupt_pqc_entry(entry, random));
                 (Message::Pqc(entries), Count::ForgedPqc)
             }
             Message::Stored(mut digests) => {
@@ -389,7 +391,7 @@ fn corrupt_certificate(change: &mut ViewChange) {
 }
 
 /// Tampers with a PQC entry so that its votes no longer support it.
-fn forge(entry: &mut PqcEntry, random: u64) {
+fn corrupt_pqc_entry(entry: &mut PqcEntry, random: u64) {
     match random % 3 {
         0 => entry.proposal.time_ms ^= 1,
         1 => entry.committed = None,

@@ -35,7 +35,7 @@ pub struct MessageGenerator<'a> {
 }
 
 /// Returns the fake state digest after a block, which depends only on its sequence.
-pub fn state(sequence: Sequence) -> Digest {
+pub fn fake_state_digest(sequence: Sequence) -> Digest {
     Digest([sequence.0 as u8 % 3; 32])
 }
 
@@ -55,7 +55,7 @@ impl MessageGenerator<'_> {
 
     /// Usually returns `value`, sometimes an adjacent number, and rarely a random number or
     /// `u64::MAX`.
-    fn near(&mut self, value: u64) -> u64 {
+    fn random_near(&mut self, value: u64) -> u64 {
         match self.rng.roll(400) {
             0 => u64::MAX,
             1 => self.rng.any(),
@@ -78,7 +78,7 @@ impl MessageGenerator<'_> {
     }
 
     fn proposal(&mut self, sequence: Sequence) -> Proposal {
-        let epoch = Epoch(self.near(self.epoch));
+        let epoch = Epoch(self.random_near(self.epoch));
         // Usually return the same proposal, so that votes sometimes form a quorum.
         if !self.rng.one_in(5) {
             return Proposal::null(epoch, sequence);
@@ -101,7 +101,7 @@ impl MessageGenerator<'_> {
 
     fn vote(&mut self, kind: VoteKind, proposal: &Proposal) -> Vote {
         let usual = match kind {
-            VoteKind::Checkpoint => state(proposal.sequence),
+            VoteKind::Checkpoint => fake_state_digest(proposal.sequence),
             _ => proposal.digest(self.chain),
         };
         let digest = if self.rng.one_in(30) {
@@ -112,7 +112,7 @@ impl MessageGenerator<'_> {
         let view = if kind == VoteKind::Checkpoint {
             View(0)
         } else {
-            View(self.near(self.view))
+            View(self.random_near(self.view))
         };
 
         Vote {
@@ -124,7 +124,7 @@ impl MessageGenerator<'_> {
         }
     }
 
-    fn signed(&mut self, kind: VoteKind, proposal: &Proposal) -> SignedVote {
+    fn signed_vote(&mut self, kind: VoteKind, proposal: &Proposal) -> SignedVote {
         let vote = self.vote(kind, proposal);
         SignedVote {
             vote,
@@ -178,7 +178,7 @@ impl MessageGenerator<'_> {
             .collect();
 
         ViewChange {
-            epoch: Epoch(self.near(self.epoch)),
+            epoch: Epoch(self.random_near(self.epoch)),
             view,
             stable,
             prepared,
@@ -189,7 +189,7 @@ impl MessageGenerator<'_> {
 
     fn new_view(&mut self) -> NewView {
         let epoch = Epoch(self.epoch);
-        let view = View(self.near(self.view));
+        let view = View(self.random_near(self.view));
         let changes = (0..self.size - (self.size - 1) / 3)
             .map(|seat| {
                 let change = self.view_change(view, Seat(seat as u16));
@@ -215,9 +215,9 @@ impl MessageGenerator<'_> {
         let proposed = self
             .rng
             .one_in(2)
-            .then(|| self.signed(VoteKind::Prepare, &proposal));
+            .then(|| self.signed_vote(VoteKind::Prepare, &proposal));
         let votes = (0..self.rng.roll(4))
-            .map(|_| self.signed(VoteKind::Commit, &proposal))
+            .map(|_| self.signed_vote(VoteKind::Commit, &proposal))
             .collect();
 
         PqcEntry {
@@ -237,7 +237,7 @@ impl MessageGenerator<'_> {
         } else {
             self.request_nonce
         };
-        let epoch = Epoch(self.near(self.epoch));
+        let epoch = Epoch(self.random_near(self.epoch));
 
         // Favour votes and responses, as in real traffic. Keep view changes rare, or no view would last.
         let which = match self.rng.roll(80) {
@@ -263,16 +263,16 @@ impl MessageGenerator<'_> {
             1 => Message::Stored((0..self.rng.roll(300)).map(|_| self.digest()).collect()),
             2 => Message::FetchBatches((0..self.rng.roll(300)).map(|_| self.digest()).collect()),
             3 => {
-                let mut vote = self.signed(VoteKind::Prepare, &proposal);
+                let mut vote = self.signed_vote(VoteKind::Prepare, &proposal);
                 if !self.rng.one_in(4) {
                     vote.seat = Seat((vote.vote.view.0 % self.size) as u16);
                 }
                 Message::PrePrepare { proposal, vote }
             }
-            4 => Message::Prepare(self.signed(VoteKind::Prepare, &proposal)),
-            5 => Message::Commit(self.signed(VoteKind::Commit, &proposal)),
+            4 => Message::Prepare(self.signed_vote(VoteKind::Prepare, &proposal)),
+            5 => Message::Commit(self.signed_vote(VoteKind::Commit, &proposal)),
             6 => Message::Checkpoint {
-                vote: self.signed(VoteKind::Checkpoint, &proposal),
+                vote: self.signed_vote(VoteKind::Checkpoint, &proposal),
                 persisted: self.sequence(),
             },
             7 => Message::Archived {
@@ -280,7 +280,7 @@ impl MessageGenerator<'_> {
                 persisted: sequence,
             },
             8 => {
-                let view = View(self.near(self.view.saturating_add(1)));
+                let view = View(self.random_near(self.view.saturating_add(1)));
                 let seat = self.seat();
                 Message::ViewChange(self.view_change(view, seat))
             }
@@ -288,7 +288,7 @@ impl MessageGenerator<'_> {
             10 => Message::Negotiate {
                 nonce,
                 epoch,
-                view: View(self.near(self.view)),
+                view: View(self.random_near(self.view)),
             },
             11 => {
                 let new_view = self.rng.one_in(4).then(|| self.new_view());

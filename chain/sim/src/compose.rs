@@ -51,14 +51,14 @@ fn pick_random<'a, T>(all: &'a VecDeque<T>, rng: &mut Rng) -> Option<&'a T> {
 }
 
 /// The adversary's validator: its signer, index and position.
-struct Author<'a> {
+struct ByzantineAuthor<'a> {
     chain: &'a ChainId,
     signer: &'a dyn Signer,
     position: &'a ValidatorPosition<'a>,
     seat: Seat,
 }
 
-impl Author<'_> {
+impl ByzantineAuthor<'_> {
     fn vote(&self, kind: VoteKind, view: View, proposal: &Proposal) -> SignedVote {
         let epoch = proposal.epoch;
         let sequence = proposal.sequence;
@@ -73,7 +73,7 @@ impl Author<'_> {
     }
 
     /// Returns the first view at or after `from` in which this validator is the primary.
-    fn own_view(&self, from: View) -> Option<View> {
+    fn next_view_as_primary(&self, from: View) -> Option<View> {
         (from.0..from.0 + self.position.set.size() as u64)
             .map(View)
             .find(|v| self.position.set.primary(*v) == self.seat)
@@ -139,7 +139,7 @@ impl Composer {
 
     /// Returns the prepared certificates that the adversary can form from the received votes plus
     /// its own.
-    fn provable_prepared(&self, by: &Author<'_>) -> impl Iterator<Item = Prepared> {
+    fn provable_prepared(&self, by: &ByzantineAuthor<'_>) -> impl Iterator<Item = Prepared> {
         let size = by.position.set.size();
         let quorum = by.position.set.quorum();
         self.proposals.iter().flat_map(move |proposal| {
@@ -195,7 +195,7 @@ impl Composer {
         rng: &mut Rng,
     ) -> Option<Message> {
         let seat = at.set.seat_of(&at.key)?;
-        let by = Author {
+        let by = ByzantineAuthor {
             chain,
             signer,
             position: at,
@@ -203,9 +203,9 @@ impl Composer {
         };
 
         match rng.roll(9) {
-            0 => self.proposal(&by, rng),
+            0 => self.forge_pre_prepare(&by, rng),
             1 => self.vote(&by, rng),
-            2 => Some(self.checkpoint(&by, rng)),
+            2 => Some(self.forge_checkpoint_vote(&by, rng)),
             3 => {
                 let view = View(at.view.0 + rng.roll(3));
                 let stable = pick_random(&self.checkpoints, rng).cloned();
@@ -214,7 +214,7 @@ impl Composer {
                 ))
             }
             4 => self.new_view(&by, rng),
-            5 => self.pqc(&by, rng),
+            5 => self.forge_pqc_response(&by, rng),
             6 => self.recovery_response(rng),
             // Send a batch to this peer only, so that the peers together hold more of the
             // adversary's batches than one quota allows.
@@ -240,7 +240,7 @@ impl Composer {
         original: &ViewChange,
         rng: &mut Rng,
     ) -> Message {
-        let by = Author {
+        let by = ByzantineAuthor {
             chain,
             signer,
             position: at,
@@ -258,7 +258,7 @@ impl Composer {
 
     /// Builds a pre-prepare at a random sequence in or just outside the window, with batches from another
     /// proposal.
-    fn proposal(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
+    fn forge_pre_prepare(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
         let sequence =
             Sequence((by.position.stable.0 + rng.roll(by.position.window + 3)).saturating_sub(1));
         let known = pick_random(&self.proposals, rng)?;
@@ -275,12 +275,16 @@ impl Composer {
             time_ms: known.time_ms,
             batches,
         };
-        let vote = by.vote(VoteKind::Prepare, by.own_view(by.position.view)?, &proposal);
+        let vote = by.vote(
+            VoteKind::Prepare,
+            by.next_view_as_primary(by.position.view)?,
+            &proposal,
+        );
         Some(Message::PrePrepare { proposal, vote })
     }
 
     /// Builds a vote for a received proposal, in the current or an adjacent view.
-    fn vote(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
+    fn vote(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
         let proposal = pick_random(&self.proposals, rng)?;
         let view = View((by.position.view.0 + rng.roll(3)).saturating_sub(1));
         if rng.one_in(2) {
@@ -290,7 +294,7 @@ impl Composer {
     }
 
     /// Builds a vote for a made-up checkpoint.
-    fn checkpoint(&self, by: &Author<'_>, rng: &mut Rng) -> Message {
+    fn forge_checkpoint_vote(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Message {
         let sequence = Sequence(by.position.stable.0 + rng.roll(2 * by.position.window));
         let digest = pick_random(&self.checkpoints, rng)
             .map_or(Digest([rng.roll(3) as u8; 32]), |c| c.vote.digest);
@@ -314,7 +318,7 @@ impl Composer {
     /// `left_out`: 1 omits all, and 0 omits none.
     fn view_change(
         &self,
-        by: &Author<'_>,
+        by: &ByzantineAuthor<'_>,
         view: View,
         stable: Option<Certificate>,
         left_out: u64,
@@ -359,13 +363,14 @@ impl Composer {
 
     /// Builds a `NewView` for a view that the adversary leads. The quorum is drawn at random from
     /// the received `ViewChange` messages and one that the adversary makes up.
-    fn new_view(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
+    fn new_view(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
         let epoch = by.position.set.epoch();
         let near = by.position.view.0..=by.position.view.0 + by.position.set.size() as u64;
         let ours =
             |c: &&ViewChange| c.epoch == epoch && c.seat != by.seat && near.contains(&c.view.0);
         let heard = self.changes.values().filter(ours);
-        let view = by.own_view(heard.map(|c| c.view).max().unwrap_or(by.position.view))?;
+        let view =
+            by.next_view_as_primary(heard.map(|c| c.view).max().unwrap_or(by.position.view))?;
 
         let mut changes: Vec<ViewChange> = self
             .changes
@@ -398,7 +403,7 @@ impl Composer {
 
     /// Builds a `Pqc` response: either a proposal with the adversary's votes, or a block paired
     /// with a randomly chosen commit certificate.
-    fn pqc(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
+    fn forge_pqc_response(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
         let proposal = pick_random(&self.proposals, rng)?.clone();
         let kinds = [VoteKind::Prepare, VoteKind::Commit];
         let votes: Vec<SignedVote> = kinds

@@ -8,7 +8,7 @@ use crate::ledger::Request;
 use crate::report::Count;
 use crate::rng::Rng;
 use crate::streams::Stream;
-use crate::world::{Event, World, chaos_ms};
+use crate::world::{Event, World, fault_phase_ms};
 
 impl World {
     /// Submits client requests to a random validator.
@@ -29,9 +29,9 @@ impl World {
             self.submit(index, &requests);
         }
 
-        if self.now < chaos_ms(self.report.size) + 2_000 {
+        if self.now < fault_phase_ms(self.report.size) + 2_000 {
             // Slow down with more validators, since each block takes more messages.
-            let pause = 20 + self.streams.of(Stream::Client).roll(self.mix.pause_ms);
+            let pause = 20 + self.streams.rng_of(Stream::Client).roll(self.mix.pause_ms);
             let ms = pause * (1 + self.report.size as u64 / 6);
             self.schedule_after(ms, Event::Client);
         }
@@ -45,7 +45,7 @@ impl World {
             return;
         }
         if self.has_twins() && rng.one_in(2) {
-            self.change_audience(&mut rng);
+            self.reassign_twin_peers(&mut rng);
             return;
         }
 
@@ -118,14 +118,14 @@ impl World {
     /// nodes.
     pub(super) fn archive(&mut self) {
         let stable = self
-            .correct()
+            .correct_nodes()
             .filter_map(|n| n.replica.as_ref())
             .map(|r| r.stable().0)
             .max()
             .unwrap_or(0);
 
         let holds_up =
-            !self.healed && self.streams.of(Stream::Archive).roll(100) < self.mix.archive;
+            !self.healed && self.streams.rng_of(Stream::Archive).roll(100) < self.mix.archive;
         let holds_up = holds_up && self.faults.should_inject(FaultKind::Hold, 0);
         self.report[Count::Held] += u64::from(holds_up);
         if !holds_up {

@@ -15,7 +15,7 @@ pub enum SignatureScheme {
     Real,
 }
 
-fn secret(n: usize) -> SigningKey {
+fn signing_key_of_node(n: usize) -> SigningKey {
     let mut seed = [7u8; 32];
     seed[..8].copy_from_slice(&(n as u64).to_le_bytes());
     SigningKey::from(seed)
@@ -31,7 +31,7 @@ impl SignatureScheme {
                 key[31] = 7;
                 key
             }
-            Self::Real => VerificationKey::from(&secret(n)).into(),
+            Self::Real => VerificationKey::from(&signing_key_of_node(n)).into(),
         }
     }
 
@@ -39,7 +39,7 @@ impl SignatureScheme {
     pub fn signer(self, n: usize) -> Box<dyn Signer> {
         match self {
             Self::Stub => Box::new(StubSigner(self.key(n))),
-            Self::Real => Box::new(Ed25519Signer(secret(n))),
+            Self::Real => Box::new(Ed25519Signer(signing_key_of_node(n))),
         }
     }
 

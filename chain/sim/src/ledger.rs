@@ -107,7 +107,7 @@ impl Ledger {
     }
 
     /// Whether all plain requests in a batch have been executed. Every batch has at least one.
-    pub fn has_all_of(&self, batch: &Batch) -> bool {
+    pub fn has_executed_batch(&self, batch: &Batch) -> bool {
         let done = |request| {
             if let Request::Plain(n) = request {
                 self.done.contains(&n)

@@ -3,7 +3,7 @@
 use crate::rng::Rng;
 
 /// Groups of message types that the network may selectively drop.
-const SELECTIVELY_DROPPED: [&[&str]; 8] = [
+const DROPPABLE_MESSAGE_GROUPS: [&[&str]; 8] = [
     &["prepare"],
     &["commit", "pqc"],
     &["prepare", "commit", "pqc"],
@@ -53,7 +53,7 @@ impl FaultMix {
         Self {
             loss: if rng.one_in(3) { 0 } else { 5 + rng.roll(60) },
             dropped_kinds: if rng.one_in(2) {
-                rng.pick(&SELECTIVELY_DROPPED)
+                rng.pick(&DROPPABLE_MESSAGE_GROUPS)
             } else {
                 &[]
             },

@@ -128,7 +128,7 @@ impl Node {
         let known = |(digest, batch): (&Digest, &Batch)| KnownBatch {
             digest: *digest,
             origin: batch.origin,
-            done: self.ledger.has_all_of(batch),
+            done: self.ledger.has_executed_batch(batch),
         };
         let batches = self.batches.iter().map(known).collect();
         let outputs = replica.step(
@@ -165,7 +165,7 @@ impl Node {
     pub fn executed_batches(&self) -> Vec<Digest> {
         self.batches
             .iter()
-            .filter(|(_, b)| self.ledger.has_all_of(b))
+            .filter(|(_, b)| self.ledger.has_executed_batch(b))
             .map(|(digest, _)| *digest)
             .collect()
     }

@@ -167,7 +167,7 @@ impl Report {
     }
 
     /// Describes each counter that is below its required minimum.
-    pub fn shortfalls(&self) -> Vec<String> {
+    pub fn counters_below_minimum(&self) -> Vec<String> {
         let below = Count::ALL
             .iter()
             .filter(|count| self[**count] < count.floor());

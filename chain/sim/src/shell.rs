@@ -14,15 +14,15 @@ use crate::world::{Event, World};
 impl World {
     /// Performs a replica's outputs in order. Records are written immediately, and later outputs wait until
     /// they are synced. Outputs of any step that this triggers are queued after those already waiting.
-    pub(super) fn perform(&mut self, index: usize, outputs: Vec<Output>) {
+    pub(super) fn perform_outputs(&mut self, index: usize, outputs: Vec<Output>) {
         for record in self.nodes[index].outbox.take(outputs) {
-            self.write(index, record);
+            self.write_record(index, record);
         }
-        self.sync(index);
-        self.drain(index);
+        self.start_sync(index);
+        self.drain_outbox(index);
     }
 
-    fn write(&mut self, index: usize, record: Record) {
+    fn write_record(&mut self, index: usize, record: Record) {
         self.trace(|| {
             format!("{index} persists {record:?}")
                 .chars()
@@ -44,7 +44,7 @@ impl World {
 
     /// Starts syncing the written records, unless a sync is running. Records written meanwhile need another
     /// sync.
-    fn sync(&mut self, index: usize) {
+    fn start_sync(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         if node.syncing > 0 || node.unsynced.is_empty() {
             return;
@@ -89,12 +89,12 @@ impl World {
             }
         }
 
-        self.sync(index);
-        self.drain(index);
+        self.start_sync(index);
+        self.drain_outbox(index);
     }
 
     /// Performs the outputs that are no longer waiting for a sync, including any new ones that they cause.
-    fn drain(&mut self, index: usize) {
+    fn drain_outbox(&mut self, index: usize) {
         if std::mem::replace(&mut self.nodes[index].draining, true) {
             return;
         }
@@ -116,7 +116,7 @@ impl World {
             Output::StoreBatch(_, batch) => {
                 let ms = self
                     .streams
-                    .of(Stream::Node(index))
+                    .rng_of(Stream::Node(index))
                     .roll(self.mix.sync_ms + 2);
                 let life = self.nodes[index].incarnation;
                 self.schedule_after(
@@ -290,7 +290,7 @@ impl World {
 
         let ms = self
             .streams
-            .of(Stream::Node(index))
+            .rng_of(Stream::Node(index))
             .roll(self.mix.execute_ms + 1);
         let node = &mut self.nodes[index];
         node.executed_at = node.executed_at.max(self.now) + ms;
@@ -328,7 +328,7 @@ impl World {
 
     /// Schedules an attempt to fetch the state of a checkpoint, after a random delay.
     fn schedule_state_transfer(&mut self, index: usize, certificate: Certificate) {
-        let ms = 5 + self.streams.of(Stream::Node(index)).roll(200);
+        let ms = 5 + self.streams.rng_of(Stream::Node(index)).roll(200);
         let life = self.nodes[index].incarnation;
         self.schedule_after(
             ms,
@@ -367,7 +367,7 @@ impl World {
             return None;
         }
 
-        let Some(peer) = self.streams.of(Stream::Node(index)).pick(&sources) else {
+        let Some(peer) = self.streams.rng_of(Stream::Node(index)).pick(&sources) else {
             return self.states.get(&wanted).cloned();
         };
 

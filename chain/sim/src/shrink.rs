@@ -12,7 +12,7 @@ use crate::world::{Run, run_with};
 /// How many message orderings the shrinker tries before it concludes that some faults are needed
 /// for the failure: first when it removes all faults of one kind, then when it removes a chunk of
 /// faults.
-const ORDERS: [u64; 2] = [12, 3];
+const MESSAGE_ORDERS_TO_TRY: [u64; 2] = [12, 3];
 
 /// A shrunk failure.
 #[derive(Debug, Clone)]
@@ -99,7 +99,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<ShrunkFailure>
             .filter(|f| f.kind != kind)
             .copied()
             .collect();
-        shrunk.still_fails_with(&rest, ORDERS[0], most);
+        shrunk.still_fails_with(&rest, MESSAGE_ORDERS_TO_TRY[0], most);
     }
 
     while size > 0 && shrunk.runs < most {
@@ -113,7 +113,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<ShrunkFailure>
                 .enumerate()
                 .filter(|(n, _)| !gone.contains(n));
             let rest = left.map(|(_, fault)| *fault).collect();
-            if shrunk.still_fails_with(&rest, ORDERS[1], most) {
+            if shrunk.still_fails_with(&rest, MESSAGE_ORDERS_TO_TRY[1], most) {
                 has_shrunk = true;
             } else {
                 at += size;

@@ -27,7 +27,7 @@ struct ViewStart {
 
 /// The history of one validator: messages received, records persisted and messages sent.
 #[derive(Default)]
-struct History {
+struct ValidatorHistory {
     /// For each vote, a bitmap of the validators known to have cast it.
     votes: BTreeMap<Vote, u64>,
     /// Prepare votes of primaries that arrived with their proposals, that is, pre-prepares.
@@ -59,7 +59,7 @@ pub struct Spec {
     stable: BTreeMap<Sequence, Digest>,
     /// Node index of each correct validator, by key.
     correct: BTreeMap<PublicKey, usize>,
-    histories: BTreeMap<usize, History>,
+    histories: BTreeMap<usize, ValidatorHistory>,
     /// The first violation, if any.
     pub violation: Option<String>,
     /// Number of actions checked.
@@ -99,7 +99,7 @@ impl Spec {
         }
     }
 
-    fn history(&mut self, node: usize) -> &mut History {
+    fn history_mut(&mut self, node: usize) -> &mut ValidatorHistory {
         self.histories.entry(node).or_default()
     }
 
@@ -113,7 +113,7 @@ impl Spec {
     // Recording the contents of messages.
 
     fn learn_vote(&mut self, node: usize, vote: &SignedVote) {
-        *self.history(node).votes.entry(vote.vote).or_default() |= 1 << vote.seat.0.min(63);
+        *self.history_mut(node).votes.entry(vote.vote).or_default() |= 1 << vote.seat.0.min(63);
     }
 
     fn learn_proposal(&mut self, proposal: &Proposal) {
@@ -127,10 +127,10 @@ impl Spec {
         new_view
             .changes
             .iter()
-            .for_each(|change| self.learn_change(change));
+            .for_each(|change| self.learn_view_change(change));
         if let Some(beginning) = self.view_start(new_view) {
             let place = (new_view.epoch.0, new_view.view.0);
-            self.history(node)
+            self.history_mut(node)
                 .view_starts
                 .entry(place)
                 .or_default()
@@ -138,17 +138,17 @@ impl Spec {
         }
     }
 
-    fn learn_change(&mut self, change: &ViewChange) {
+    fn learn_view_change(&mut self, change: &ViewChange) {
         change
             .prepared
             .iter()
             .for_each(|prepared| self.learn_proposal(&prepared.proposal));
     }
 
-    fn learn_entry(&mut self, node: usize, entry: &PqcEntry) {
+    fn learn_pqc_entry(&mut self, node: usize, entry: &PqcEntry) {
         self.learn_proposal(&entry.proposal);
         if let Some(vote) = &entry.proposed {
-            self.history(node).proposed.insert(vote.vote);
+            self.history_mut(node).proposed.insert(vote.vote);
             self.learn_vote(node, vote);
         }
 
@@ -159,22 +159,22 @@ impl Spec {
 
         if let Some(certificate) = &entry.committed {
             let block = (entry.proposal.sequence, entry.proposal.digest(&self.chain));
-            self.history(node).proven.insert(block);
+            self.history_mut(node).proven.insert(block);
             self.check_certificate(node, certificate);
         }
     }
 
-    fn learn(&mut self, node: usize, message: &Message) {
+    fn learn_message(&mut self, node: usize, message: &Message) {
         match message {
             Message::PrePrepare { proposal, vote } => {
                 self.learn_proposal(proposal);
-                self.history(node).proposed.insert(vote.vote);
+                self.history_mut(node).proposed.insert(vote.vote);
                 self.learn_vote(node, vote);
             }
             Message::Prepare(vote) | Message::Commit(vote) | Message::Checkpoint { vote, .. } => {
                 self.learn_vote(node, vote);
             }
-            Message::ViewChange(change) => self.learn_change(change),
+            Message::ViewChange(change) => self.learn_view_change(change),
             Message::NewView(new_view)
             | Message::Negotiated {
                 new_view: Some(new_view),
@@ -184,7 +184,7 @@ impl Spec {
             }
             Message::Pqc(entries) => entries
                 .iter()
-                .for_each(|entry| self.learn_entry(node, entry)),
+                .for_each(|entry| self.learn_pqc_entry(node, entry)),
             _ => {}
         }
     }
@@ -272,23 +272,23 @@ impl Spec {
 
     /// Records a verified message that a correct validator received.
     pub fn on_received(&mut self, node: usize, message: &Message) {
-        self.learn(node, message);
+        self.learn_message(node, message);
     }
 
     /// Records that a node stored a batch.
     pub fn on_batch_stored(&mut self, node: usize, batch: Digest) {
-        self.history(node).stored.insert(batch);
+        self.history_mut(node).stored.insert(batch);
     }
 
     /// Records that a node completed a state transfer to `sequence`.
     pub fn on_state_transfer(&mut self, node: usize, sequence: Sequence) {
-        let executed = &mut self.history(node).executed;
+        let executed = &mut self.history_mut(node).executed;
         *executed = sequence.max(*executed);
     }
 
     /// Records that a node restarted from the state at `sequence`.
     pub fn on_restart(&mut self, node: usize, sequence: Sequence) {
-        self.history(node).executed = sequence;
+        self.history_mut(node).executed = sequence;
     }
 
     /// Checks and records a log record that a node has persisted, before the messages that depend on it are
@@ -300,7 +300,7 @@ impl Spec {
                 let set = self.sets.get(&vote.vote.epoch.0);
                 if set.is_some_and(|set| primary(set, vote.vote.view) == vote.seat) {
                     // This is the primary's own pre-prepare, which it sends once it is on disk.
-                    self.history(node).proposed.insert(vote.vote);
+                    self.history_mut(node).proposed.insert(vote.vote);
                 }
                 self.check_vote(node, vote);
             }
@@ -316,7 +316,7 @@ impl Spec {
                     .get(&node)
                     .is_some_and(|h| h.executed >= certificate.vote.sequence)
                 {
-                    self.history(node).own_votes.insert(certificate.vote);
+                    self.history_mut(node).own_votes.insert(certificate.vote);
                 }
 
                 self.check_certificate(node, certificate);
@@ -373,7 +373,7 @@ impl Spec {
         self.check_certificate(node, &block.certificate);
 
         let quorum = self.quorum(block.proposal.epoch.0);
-        let history = self.history(node);
+        let history = self.history_mut(node);
         history.executed = sequence;
         let seen = |(vote, seats): (&Vote, &u64)| {
             let about =
@@ -396,7 +396,7 @@ impl Spec {
         self.checked_actions += 1;
         match message {
             Message::PrePrepare { proposal, vote } => {
-                self.learn(node, message);
+                self.learn_message(node, message);
                 self.check_proposal(node, proposal, vote);
                 self.check_vote(node, vote);
             }
@@ -428,7 +428,7 @@ impl Spec {
             );
         }
 
-        let history = self.history(node);
+        let history = self.history_mut(node);
         if let Some(missing) = proposal
             .batches
             .iter()
@@ -444,7 +444,7 @@ impl Spec {
 
     fn check_vote(&mut self, node: usize, vote: &SignedVote) {
         let v = vote.vote;
-        let known = self.history(node).own_votes.contains(&v);
+        let known = self.history_mut(node).own_votes.contains(&v);
         self.learn_vote(node, vote);
         if known {
             return;
@@ -460,7 +460,7 @@ impl Spec {
                     ..v
                 };
                 let seats = self
-                    .history(node)
+                    .history_mut(node)
                     .votes
                     .get(&prepare)
                     .map_or(0, |s| s.count_ones() as usize);
@@ -469,7 +469,7 @@ impl Spec {
                 }
             }
             VoteKind::Checkpoint => {
-                let executed = self.history(node).executed;
+                let executed = self.history_mut(node).executed;
                 if v.sequence > executed
                     || !(v.sequence.0.is_multiple_of(self.interval)
                         || self.extra_checkpoints.contains(&v.sequence))
@@ -485,7 +485,7 @@ impl Spec {
             }
         }
 
-        let history = self.history(node);
+        let history = self.history_mut(node);
         let asked = history
             .requested_views
             .get(&v.epoch.0)
@@ -518,7 +518,7 @@ impl Spec {
 
         let null = Proposal::null(epoch, sequence).digest(&self.chain) == digest;
         let proposal = self.proposals.get(&digest).cloned();
-        let history = self.history(node);
+        let history = self.history_mut(node);
         let missing = proposal
             .iter()
             .flat_map(|p| &p.batches)
@@ -564,7 +564,7 @@ impl Spec {
             self.check_certificate(node, &prepared.certificate);
         }
 
-        let history = self.history(node);
+        let history = self.history_mut(node);
         let asked = history.requested_views.entry(epoch).or_default();
         *asked = view.max(*asked);
 
@@ -616,7 +616,7 @@ impl Spec {
             .key(primary(&set, new_view.view))
             .and_then(|key| self.correct.get(key));
         let place = (new_view.epoch.0, new_view.view.0);
-        if primary != Some(&node) && !self.history(node).view_starts.contains_key(&place) {
+        if primary != Some(&node) && !self.history_mut(node).view_starts.contains_key(&place) {
             self.fail(
                 node,
                 format_args!(

@@ -8,7 +8,7 @@ use wmall_rbft::{
     Record, Rules, SetChange, Time, ValidatorSet, verify,
 };
 
-use crate::arbitrary::{AcceptAllChecker, MessageGenerator, state};
+use crate::arbitrary::{AcceptAllChecker, MessageGenerator, fake_state_digest};
 use crate::rng::Rng;
 use crate::stub::StubSigner;
 
@@ -157,7 +157,7 @@ impl FuzzedReplica {
                     self.change = Some(SetChange::new(sequence, keys, rejoined).unwrap());
                 }
 
-                let state = state(sequence);
+                let state = fake_state_digest(sequence);
                 let change = self.change.clone();
                 self.inputs.push_back(Input::Executed {
                     sequence,

@@ -24,13 +24,13 @@ pub(super) enum Stream {
 
 /// The random streams of one seed.
 #[derive(Debug, Clone)]
-pub(super) struct Streams {
+pub(super) struct RngStreams {
     seed: u64,
     order: u64,
     rng: BTreeMap<Stream, Rng>,
 }
 
-impl Streams {
+impl RngStreams {
     /// Creates the streams of a seed. A different `order` changes only the link and node streams, and so the
     /// timing of messages and disks.
     pub(super) fn new(seed: u64, order: u64) -> Self {
@@ -42,7 +42,7 @@ impl Streams {
     }
 
     /// Returns the generator of a stream.
-    pub(super) fn of(&mut self, stream: Stream) -> &mut Rng {
+    pub(super) fn rng_of(&mut self, stream: Stream) -> &mut Rng {
         let other = if matches!(stream, Stream::Link(..) | Stream::Node(_)) {
             self.order
         } else {
@@ -67,6 +67,6 @@ impl Streams {
     /// Returns a new generator for one event, seeded from `stream`. The stream then advances by
     /// exactly one draw, no matter how many random numbers the event uses.
     pub(super) fn fork(&mut self, stream: Stream) -> Rng {
-        Rng::new(self.of(stream).any())
+        Rng::new(self.rng_of(stream).any())
     }
 }

@@ -66,7 +66,7 @@ impl World {
     }
 
     /// Moves some nodes from one twin's side to the other's.
-    pub(super) fn change_audience(&mut self, rng: &mut Rng) {
+    pub(super) fn reassign_twin_peers(&mut self, rng: &mut Rng) {
         let fixed: Vec<usize> = self
             .twins
             .second

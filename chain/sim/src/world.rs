@@ -20,18 +20,18 @@ use crate::node::Node;
 use crate::report::{Count, Report};
 use crate::rng::Rng;
 use crate::spec::Spec;
-use crate::streams::{Stream, Streams};
+use crate::streams::{RngStreams, Stream};
 use crate::twins::Twins;
 
 /// Validator counts that seeds choose from.
 pub const SIZES: [usize; 6] = [4, 5, 6, 7, 10, 21];
 /// Returns the duration of the fault phase in virtual milliseconds. It is shorter for large sets, where a
 /// block takes a thousand messages.
-pub(super) fn chaos_ms(size: usize) -> u64 {
+pub(super) fn fault_phase_ms(size: usize) -> u64 {
     if size > 10 { 7_000 } else { 20_000 }
 }
 /// Time allowed after healing for all requests to execute, in virtual milliseconds.
-const HEAL_MS: u64 = 300_000;
+const LIVENESS_TIMEOUT_MS: u64 = 300_000;
 
 /// An event in virtual time. An event that names a node's incarnation is ignored if the node has
 /// crashed since.
@@ -104,7 +104,7 @@ pub struct World {
     pub has_extra_checkpoints: bool,
     pub(super) chain: ChainId,
     pub(super) config: Config,
-    pub(super) streams: Streams,
+    pub(super) streams: RngStreams,
     pub(super) mix: FaultMix,
     pub(super) now: u64,
     pub(super) event_serial: u64,
@@ -281,7 +281,7 @@ impl World {
             links: BTreeMap::new(),
             completion_height: None,
             has_extra_checkpoints: seed % 5 >= 3,
-            streams: Streams::new(seed, order),
+            streams: RngStreams::new(seed, order),
         };
 
         let faulty = rng.roll(set.faulty() as u64 + 1) as usize;
@@ -296,7 +296,7 @@ impl World {
         }
 
         if seed / 6 % 3 == 1 || keys == SignatureScheme::Real {
-            let correct = world.correct().map(|n| (n.key, n.index)).collect();
+            let correct = world.correct_nodes().map(|n| (n.key, n.index)).collect();
             let interval = config.checkpoint_interval;
             world.spec = Some(Spec::new(
                 chain,
@@ -322,12 +322,12 @@ impl World {
 
         let faults = world.mix.crashes + world.mix.partitions;
         for _ in 0..faults * 2 {
-            let at = rng.roll(chaos_ms(size));
+            let at = rng.roll(fault_phase_ms(size));
             world.schedule_at(at, Event::Fault);
         }
         world.schedule_at(0, Event::Client);
         world.schedule_at(500, Event::Archive);
-        world.schedule_at(chaos_ms(size), Event::Heal);
+        world.schedule_at(fault_phase_ms(size), Event::Heal);
         world
     }
 
@@ -344,7 +344,7 @@ impl World {
     /// Processes events until the run completes, times out or violates an invariant.
     fn run_events(&mut self) {
         while let Some(Reverse(ScheduledEvent(time, _, event))) = self.queue.pop() {
-            if time > chaos_ms(self.report.size) + HEAL_MS {
+            if time > fault_phase_ms(self.report.size) + LIVENESS_TIMEOUT_MS {
                 let what = self.describe_stall();
                 self.invariants.fail(format!(
                     "no liveness: the run did not finish long after healing: {what}"
@@ -381,7 +381,7 @@ impl World {
         (self.report, self.faults.into_injected())
     }
 
-    pub(super) fn correct(&self) -> impl Iterator<Item = &Node> {
+    pub(super) fn correct_nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|n| !n.byzantine)
     }
 
@@ -394,7 +394,7 @@ impl World {
         }
 
         let heights = self
-            .members()
+            .correct_validators()
             .into_iter()
             .map(|node| (node.ledger.sequence, node.disk.stable_sequence()));
         let (executed, stable): (Vec<_>, Vec<_>) = heights.unzip();
@@ -405,15 +405,15 @@ impl World {
     }
 
     /// Returns the correct nodes in the latest validator set.
-    fn members(&self) -> Vec<&Node> {
+    fn correct_validators(&self) -> Vec<&Node> {
         let newest = self
-            .correct()
+            .correct_nodes()
             .filter_map(|n| n.replica.as_ref())
             .max_by_key(|r| r.epoch());
         let Some(newest) = newest else {
             return Vec::new();
         };
-        self.correct()
+        self.correct_nodes()
             .filter(|n| newest.set().seat_of(&n.key).is_some())
             .collect()
     }
@@ -459,7 +459,7 @@ impl World {
     /// Describes the first reason why the run is unfinished, or returns an empty string if there is
     /// none.
     fn unfinished_reason(&self) -> String {
-        let members = self.members();
+        let members = self.correct_validators();
         if members.is_empty() {
             return "all nodes are down".into();
         }
@@ -498,7 +498,7 @@ impl World {
     }
 
     pub(super) fn start_node(&mut self, index: usize) {
-        let secret = self.streams.of(Stream::Node(index)).any();
+        let secret = self.streams.rng_of(Stream::Node(index)).any();
         let chain = self.chain;
         let config = self.config;
         let now = self.clock(index);
@@ -513,7 +513,7 @@ impl World {
             spec.on_restart(index, node.ledger.sequence);
         }
 
-        self.perform(index, outputs);
+        self.perform_outputs(index, outputs);
         self.after_step(index);
     }
 
@@ -540,7 +540,7 @@ impl World {
                     spec.on_batch_stored(node, digest);
                 }
 
-                let done = self.nodes[node].ledger.has_all_of(&batch);
+                let done = self.nodes[node].ledger.has_executed_batch(&batch);
                 self.nodes[node].batches.insert(digest, *batch);
                 self.step(node, Input::BatchStored { digest, done });
             }
@@ -594,7 +594,7 @@ impl World {
         }
 
         if let Some(adversary) = self.adversaries.get_mut(&to) {
-            adversary.record(&message, self.streams.of(Stream::Lie(to)));
+            adversary.record(&message, self.streams.rng_of(Stream::Lie(to)));
         }
 
         let rules = Rules {
@@ -655,7 +655,7 @@ impl World {
             return;
         };
         let outputs = replica.step(now, input);
-        self.perform(index, outputs);
+        self.perform_outputs(index, outputs);
         self.after_step(index);
     }
 

@@ -149,7 +149,7 @@ fn no_seed_violates_an_invariant() {
 
     // A pass proves nothing unless the faults really occurred.
     for (size, sum) in &sums {
-        let below = sum.shortfalls();
+        let below = sum.counters_below_minimum();
         assert!(below.is_empty(), "N = {size}: {below:?}");
     }
     assert_eq!(sums.len(), SIZES.len());

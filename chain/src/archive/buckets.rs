@@ -25,7 +25,7 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use wmall_rbft::{ChainId, Epoch, Sequence};
 
 use super::calls::{with_progress_timeout, with_store_timeout};
-use super::candidates::{Candidates, LIST_PAGE_SIZE, ReportedNames, StoredFile};
+use super::candidates::{CandidateListing, LIST_PAGE_SIZE, ReportedNames, StoredFile};
 use super::error::ArchiveError;
 use super::keys::ChannelKeys;
 use super::pipe::Pipe;
@@ -62,7 +62,7 @@ pub(crate) struct StoreProtection {
 }
 
 /// A client for the archive's two buckets.
-pub(crate) struct Buckets {
+pub(crate) struct ArchiveBuckets {
     store: Client,
     long_term: BucketName,
     short_term: BucketName,
@@ -72,7 +72,7 @@ pub(crate) struct Buckets {
     key_records: Option<Arc<KeyRecords>>,
 }
 
-impl Buckets {
+impl ArchiveBuckets {
     /// Creates the client. Does not connect to the store yet.
     pub(crate) async fn open(config: &ClientConfig, ledger: &Ledger) -> Result<Self, ArchiveError> {
         Self::open_for(config, &ledger.chain, ledger.key_records.clone()).await
@@ -134,7 +134,7 @@ impl Buckets {
 
     /// Returns the interval of a periodic check of the archive. The interval is longer if the store
     /// is at another site, because traffic between sites costs money.
-    pub(super) fn interval(&self, within_site: std::time::Duration) -> std::time::Duration {
+    pub(super) fn check_interval(&self, within_site: std::time::Duration) -> std::time::Duration {
         if self.store.is_wide_area() {
             10 * within_site
         } else {
@@ -167,8 +167,8 @@ impl Buckets {
         buckets: impl IntoIterator<Item = &'a BucketName>,
         prefix: String,
         range: (Option<ObjectName>, Option<ObjectName>),
-    ) -> Candidates<'a> {
-        Candidates::new(&self.store, &self.reported, buckets, prefix, range)
+    ) -> CandidateListing<'a> {
+        CandidateListing::new(&self.store, &self.reported, buckets, prefix, range)
     }
 
     /// Lists the files of `kind` whose last block is in `from..=until`, ordered by last block.
@@ -180,7 +180,7 @@ impl Buckets {
         kind: Kind,
         from: Sequence,
         until: Sequence,
-    ) -> Result<Candidates<'_>, ArchiveError> {
+    ) -> Result<CandidateListing<'_>, ArchiveError> {
         let end = Sequence(until.0.saturating_add(1));
         let range = (
             Some(ArchiveName::before(kind, from)?),
@@ -193,7 +193,7 @@ impl Buckets {
     pub(crate) fn certificates_after(
         &self,
         height: Sequence,
-    ) -> Result<Candidates<'_>, ArchiveError> {
+    ) -> Result<CandidateListing<'_>, ArchiveError> {
         let from = ArchiveName::before(Kind::Checkpoint, height.next())?;
         Ok(self.candidates(
             [&self.long_term, &self.short_term],
@@ -203,7 +203,7 @@ impl Buckets {
     }
 
     /// Whether a file of `kind` ends at block `from` or later.
-    pub(crate) async fn has_beyond(
+    pub(crate) async fn has_file_reaching(
         &self,
         kind: Kind,
         from: Sequence,
@@ -222,7 +222,7 @@ impl Buckets {
         &self,
         kind: Kind,
         height: Sequence,
-    ) -> Result<Candidates<'_>, ArchiveError> {
+    ) -> Result<CandidateListing<'_>, ArchiveError> {
         let prefix = format!("{}-", ArchiveName::before(kind, height)?);
         let buckets = [&self.long_term, &self.short_term];
         let buckets = buckets
@@ -369,7 +369,7 @@ impl Buckets {
 
     /// Checks that the object still points to the file, that enough disks attest to its chunks, and that a
     /// sample of them can be read.
-    pub(crate) async fn check(
+    pub(crate) async fn verify_durable(
         &self,
         StoredFile { name, object, .. }: &StoredFile,
     ) -> Result<Manifest, ArchiveError> {
@@ -420,7 +420,7 @@ impl Buckets {
     }
 
     /// Reads one block from a segment, using the segment's table to download only the range that contains it.
-    pub(crate) async fn block(
+    pub(crate) async fn read_block(
         &self,
         name: &ArchiveName,
         height: Sequence,
@@ -528,7 +528,7 @@ impl Buckets {
 
     /// Removes from the short-term bucket the files of these kinds that end below `before`, and any invalid
     /// objects whose names sort among them.
-    pub(crate) async fn remove(
+    pub(crate) async fn remove_files_before(
         &self,
         kinds: &[Kind],
         before: Sequence,

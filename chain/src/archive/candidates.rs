@@ -28,7 +28,7 @@ const LISTING_TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// Maximum number of names that are remembered, so that an invalid file is read only once. Beyond this, the
 /// lowest names are forgotten.
-const MAX_NAMES: usize = 100_000;
+const MAX_REMEMBERED_NAMES: usize = 100_000;
 
 /// A bounded set of archive names, mostly of files that failed verification. It holds names rather than file
 /// ids, because a hostile validator can also give a valid file a false name.
@@ -45,7 +45,7 @@ impl NameSet {
     }
 
     pub(crate) fn add(&mut self, name: ArchiveName) {
-        if self.0.len() >= MAX_NAMES {
+        if self.0.len() >= MAX_REMEMBERED_NAMES {
             self.0.pop_first();
         }
         self.0.insert(name);
@@ -87,7 +87,7 @@ pub(crate) struct ReportedNames(Mutex<BTreeSet<ObjectName>>);
 impl ReportedNames {
     pub(crate) fn report(&self, name: ObjectName) {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if names.len() < MAX_NAMES && !names.contains(&name) {
+        if names.len() < MAX_REMEMBERED_NAMES && !names.contains(&name) {
             tracing::warn!(name: "junk_in_the_archive", %name, "ignoring an invalid file in the archive");
             names.insert(name);
         }
@@ -96,7 +96,7 @@ impl ReportedNames {
 
 /// A paged listing of the files under a prefix, in name order. It skips objects that do not point to the file
 /// id in their name.
-pub(crate) struct Candidates<'a> {
+pub(crate) struct CandidateListing<'a> {
     store: &'a Client,
     reported: &'a ReportedNames,
     /// The buckets that remain to be listed, the current one first.
@@ -110,7 +110,7 @@ pub(crate) struct Candidates<'a> {
     page: VecDeque<StoredFile>,
 }
 
-impl<'a> Candidates<'a> {
+impl<'a> CandidateListing<'a> {
     pub(crate) fn new(
         store: &'a Client,
         reported: &'a ReportedNames,
@@ -178,7 +178,7 @@ impl<'a> Candidates<'a> {
         fits: impl Fn(&ArchiveName) -> bool,
     ) -> Result<Option<StoredFile>, ArchiveError> {
         let until = Instant::now() + LISTING_TIME_LIMIT;
-        while let Some(stored) = self.next_before(until).await? {
+        while let Some(stored) = self.next_before_deadline(until).await? {
             if fits(&stored.name) {
                 return Ok(Some(stored));
             }
@@ -190,7 +190,10 @@ impl<'a> Candidates<'a> {
     ///
     /// A hostile validator can add any number of invalid names, so finding the next valid one can
     /// take long. A timeout is therefore an error only if the listing has not advanced at all.
-    async fn next_before(&mut self, until: Instant) -> Result<Option<StoredFile>, ArchiveError> {
+    async fn next_before_deadline(
+        &mut self,
+        until: Instant,
+    ) -> Result<Option<StoredFile>, ArchiveError> {
         while Instant::now() < until {
             let before = self.after.clone();
             let limit = if self.store.is_wide_area() {
@@ -217,7 +220,7 @@ impl<'a> Candidates<'a> {
         mut take: impl FnMut(StoredFile),
     ) -> Result<(), ArchiveError> {
         let until = Instant::now() + LISTING_TIME_LIMIT;
-        while let Some(stored) = self.next_before(until).await? {
+        while let Some(stored) = self.next_before_deadline(until).await? {
             take(stored);
         }
         Ok(())

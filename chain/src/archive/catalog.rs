@@ -18,7 +18,7 @@ use wmall_rbft::Sequence;
 use wmall_runtime::folder::write_durably;
 
 /// A validator's durable list of sealed segments and their manifests.
-pub(crate) struct Catalog {
+pub(crate) struct SegmentCatalog {
     directory: PathBuf,
     /// Sorted by last block.
     names: Mutex<BTreeSet<ArchiveName>>,
@@ -38,7 +38,7 @@ fn lowest_ending_at(last: Sequence) -> ArchiveName {
     }
 }
 
-impl Catalog {
+impl SegmentCatalog {
     /// Opens or creates the catalog in a validator's data directory.
     pub(crate) fn open(data_dir: &Path) -> Result<Self> {
         let directory = data_dir.join("catalog");
@@ -96,7 +96,7 @@ impl Catalog {
     }
 
     /// Returns the first segment that ends at or after `height`.
-    pub(super) fn next_from(&self, height: Sequence) -> Option<ArchiveName> {
+    pub(super) fn first_segment_reaching(&self, height: Sequence) -> Option<ArchiveName> {
         self.names()
             .range(lowest_ending_at(height)..)
             .next()
@@ -104,7 +104,7 @@ impl Catalog {
     }
 
     /// Returns the segment that contains the block at `height`.
-    pub(super) fn covering(&self, height: Sequence) -> Option<ArchiveName> {
+    pub(super) fn segment_containing(&self, height: Sequence) -> Option<ArchiveName> {
         // Segments can overlap, because a hostile validator can split valid blocks at different
         // boundaries.
         self.names()
@@ -114,7 +114,7 @@ impl Catalog {
     }
 
     /// Returns the first block of the second newest segment.
-    pub(super) fn second_newest(&self) -> Option<Sequence> {
+    pub(super) fn second_newest_segment_start(&self) -> Option<Sequence> {
         self.names().iter().nth_back(1).map(|name| name.first)
     }
 }
@@ -143,13 +143,13 @@ mod tests {
         };
 
         let known = [segment(1, 20), segment(41, 300)];
-        let catalog = Catalog::open(directory.path()).unwrap();
+        let catalog = SegmentCatalog::open(directory.path()).unwrap();
         known
             .iter()
             .for_each(|(name, manifest)| catalog.add(name, manifest).unwrap());
 
-        let catalog = Catalog::open(directory.path()).unwrap();
-        let found = |height| catalog.covering(Sequence(height));
+        let catalog = SegmentCatalog::open(directory.path()).unwrap();
+        let found = |height| catalog.segment_containing(Sequence(height));
         assert_eq!(
             [1, 20, 41, 300].map(found),
             [0, 0, 1, 1].map(|n: usize| Some(known[n].0))

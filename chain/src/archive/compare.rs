@@ -13,11 +13,11 @@ use wmall_archive::ArchiveName;
 use wmall_ledger::{CertifiedCheckpoint, LightClient};
 use wmall_rbft::{Epoch, Sequence, Zip215};
 
-use super::buckets::Buckets;
+use super::buckets::ArchiveBuckets;
 use super::candidates::{MAX_CANDIDATES, NameSet};
 use super::context::ArchiveContext;
 use super::error::ArchiveError;
-use super::proofs::{follow_epochs, local_client, read_proof};
+use super::proofs::{follow_epochs, light_client_for_epoch, read_proof};
 use super::{ArchiveEvent, Notifier};
 
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
@@ -29,13 +29,13 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long comparisons may keep failing on unreadable files, or on a flood of invalid ones, before
 /// they count as successful. A validator cannot archive until a comparison has succeeded.
-const MAX_INCOMPLETE_TIME: Duration = Duration::from_secs(300);
+const INCOMPLETE_COMPARISON_GRACE: Duration = Duration::from_secs(300);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The state that carries over between comparisons.
-struct Comparison<'a> {
+struct ArchiveComparison<'a> {
     context: &'a ArchiveContext,
-    buckets: &'a Buckets,
+    buckets: &'a ArchiveBuckets,
     /// The archive is known to agree with the local history up to this block.
     agreed: Sequence,
     /// Certificates that have been read.
@@ -54,16 +54,16 @@ struct Comparison<'a> {
 ///
 /// `first` receives the result of the first comparison, or is dropped if the store is unreachable. Later
 /// results go to `notify`.
-pub(super) async fn compare(
+pub(super) async fn run_comparison_loop(
     context: &ArchiveContext,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     archived: Sequence,
     first: oneshot::Sender<Vec<CertifiedCheckpoint>>,
     notify: &Notifier,
 ) {
     let agreed = archived.min(Sequence(context.ledger.heights().stable));
     let (seen, newer, clients, has_listed, has_read) = Default::default();
-    let mut comparison = Comparison {
+    let mut comparison = ArchiveComparison {
         context,
         buckets,
         agreed,
@@ -89,7 +89,7 @@ pub(super) async fn compare(
         // If the store answers but comparisons have failed for too long, treat this one as
         // successful so that archiving can start. Later comparisons retry the files that were not
         // examined.
-        let outcome = if failing_since.elapsed() < MAX_INCOMPLETE_TIME {
+        let outcome = if failing_since.elapsed() < INCOMPLETE_COMPARISON_GRACE {
             outcome
         } else {
             Ok(())
@@ -121,7 +121,7 @@ pub(super) async fn compare(
         }
 
         tokio::time::sleep(if has_succeeded {
-            buckets.interval(COMPARE_INTERVAL)
+            buckets.check_interval(COMPARE_INTERVAL)
         } else {
             RETRY_DELAY
         })
@@ -129,7 +129,7 @@ pub(super) async fn compare(
     }
 }
 
-impl Comparison<'_> {
+impl ArchiveComparison<'_> {
     async fn run(&mut self) -> Result<(), ArchiveError> {
         self.has_listed = false;
         self.has_read = false;
@@ -151,7 +151,7 @@ impl Comparison<'_> {
             self.has_listed = true;
 
             for stored in found.iter().rev() {
-                let examined = timeout(READ_TIMEOUT, self.examine(&stored.name)).await;
+                let examined = timeout(READ_TIMEOUT, self.examine_certificate(&stored.name)).await;
                 match examined.unwrap_or(Err(ArchiveError::Late(READ_TIMEOUT))) {
                     Err(error @ ArchiveError::Conflict(_)) => return Err(error),
                     Err(error) if !error.is_permanent() => failure = Some(error),
@@ -173,7 +173,7 @@ impl Comparison<'_> {
         if let Some(open) = self
             .context
             .status
-            .segment()
+            .open_segment_start()
             .filter(|_| self.newer.is_empty())
         {
             self.agreed = self.agreed.max(Sequence(open.first.0.saturating_sub(1)));
@@ -198,7 +198,7 @@ impl Comparison<'_> {
             let hash = reached.checkpoint.block;
             self.context
                 .ledger
-                .check_final(height, &hash)
+                .check_for_fork_at(height, &hash)
                 .map_err(ArchiveError::Conflict)?;
             self.agreed = self.agreed.max(height);
         }
@@ -210,7 +210,7 @@ impl Comparison<'_> {
 
     /// Reads a certificate and compares it with the local history. A valid certificate above the
     /// local stable checkpoint is kept in `newer`.
-    async fn examine(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
+    async fn examine_certificate(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let certified = read_proof(name, self.buckets).await?.checkpoint;
         let height = certified.checkpoint.sequence;
         let hash = certified.checkpoint.block;
@@ -226,7 +226,7 @@ impl Comparison<'_> {
             return self
                 .context
                 .ledger
-                .check_final(height, &hash)
+                .check_for_fork_at(height, &hash)
                 .map_err(ArchiveError::Conflict);
         }
         self.newer.push(certified);
@@ -238,7 +238,7 @@ impl Comparison<'_> {
     /// Rejects certificates from an epoch that ended at or below `self.agreed`. Otherwise the keys
     /// of former validators could fake a fork, and so stop the chain.
     async fn verify(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ArchiveError> {
-        let ends = self.context.ledger.state().ends()?;
+        let ends = self.context.ledger.state().epoch_end_checkpoints()?;
         let ended = ends
             .iter()
             .filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence <= self.agreed);
@@ -249,7 +249,7 @@ impl Comparison<'_> {
             return Err(retired());
         }
 
-        if local_client(&self.context.ledger, epoch)
+        if light_client_for_epoch(&self.context.ledger, epoch)
             .is_some_and(|client| client.check(certified, &Zip215).is_ok())
         {
             return Ok(());
@@ -258,7 +258,7 @@ impl Comparison<'_> {
         // The epoch is ahead of the local history, or belongs to another branch.
         let mut client = match self.clients.range(oldest..=epoch).next_back() {
             Some((_, client)) => client.clone(),
-            None => local_client(&self.context.ledger, oldest).ok_or_else(retired)?,
+            None => light_client_for_epoch(&self.context.ledger, oldest).ok_or_else(retired)?,
         };
         follow_epochs(epoch, self.buckets, &mut client).await?;
         let checked = client.check(certified, &Zip215);

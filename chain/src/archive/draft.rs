@@ -33,7 +33,7 @@ pub(super) enum DraftStatus {
 }
 
 /// The open segment, built in a local file.
-pub(super) struct Draft {
+pub(super) struct SegmentDraft {
     directory: PathBuf,
     chain: ChainId,
     file: BufWriter<File>,
@@ -42,7 +42,7 @@ pub(super) struct Draft {
     times: Vec<Time>,
 }
 
-impl Draft {
+impl SegmentDraft {
     /// Starts an empty draft after the last sealed segment, or at block 1 if that position is unknown.
     pub(super) fn open(
         directory: &Path,
@@ -155,7 +155,7 @@ impl Draft {
     ) -> Result<DraftStatus, ArchiveError> {
         while !self.is_full(rule) {
             let next = self.last().next();
-            if next < blocks.first() {
+            if next < blocks.first_retained_height() {
                 return Ok(DraftStatus::Lacks(next));
             }
             if next > last {
@@ -168,7 +168,7 @@ impl Draft {
 
     /// Adds blocks that precede the block log, for as long as they match the log's history tree. Returns
     /// false if no block was added.
-    pub(super) fn fill(
+    pub(super) fn add_blocks_before_log(
         &mut self,
         offered: impl Iterator<Item = StoredBlock>,
         blocks: &BlockLog,
@@ -178,7 +178,7 @@ impl Draft {
         for block in offered.skip_while(|block| block.header.sequence <= before) {
             let next = self.last().next();
             if self.is_full(rule)
-                || next >= blocks.first()
+                || next >= blocks.first_retained_height()
                 || !blocks.is_hash_of(next, &block.header.hash())?
             {
                 break;
@@ -190,7 +190,7 @@ impl Draft {
 
     /// Writes the draft's blocks up to `last` to a separate file as a complete segment, encrypted
     /// if there is a `key`. Returns that file's path and id. The next call overwrites the file.
-    pub(super) fn cut(
+    pub(super) fn write_segment_file(
         &mut self,
         last: Sequence,
         key: Option<SealKeys>,
@@ -219,7 +219,7 @@ impl Draft {
     }
 
     /// Starts a new draft after this one's last block. Call this once the archive has the sealed segment.
-    pub(super) fn seal(&mut self) -> Result<(), ArchiveError> {
+    pub(super) fn start_next_segment(&mut self) -> Result<(), ArchiveError> {
         self.begin_at(self.writer.end().clone())
     }
 }

@@ -19,7 +19,7 @@ use wmall_archive::{ArchiveName, SegmentReader, SegmentStart};
 use wmall_rbft::{Sequence, ValidatorSet};
 
 use super::error::ArchiveError;
-use super::segments::{max_segment_bytes, next_file};
+use super::segments::{find_file_containing, max_segment_bytes};
 use super::{ArchiveEvent, Archiver};
 use crate::network::{Request, Response};
 
@@ -31,7 +31,7 @@ impl Archiver {
     /// Takes one step towards completing a draft that needs block `lacking`. Returns true if the next round
     /// should start immediately.
     pub(super) async fn resume_draft(&mut self, lacking: Sequence) -> Result<bool, ArchiveError> {
-        let persisted = self.context.consensus.persisted();
+        let persisted = self.context.consensus.archived_height();
         if persisted > self.archived {
             self.archived = persisted;
             (self.notify)(ArchiveEvent::Archived(persisted));
@@ -42,7 +42,7 @@ impl Archiver {
         self.tail = None;
 
         if let Some(start) = self
-            .agreed_start()
+            .segment_start_from_peers()
             .await
             .filter(|start| start.first > lacking)
         {
@@ -61,7 +61,9 @@ impl Archiver {
         }
 
         let stable = Sequence(self.context.ledger.heights().stable);
-        let found = next_file(&self.buckets, &self.invalid, &self.rule, (lacking, stable)).await?;
+        let found =
+            find_file_containing(&self.buckets, &self.invalid, &self.rule, (lacking, stable))
+                .await?;
         // A snapshot from a peer may be ahead of the archive.
         let Some(name) = found else { return Ok(false) };
 
@@ -72,7 +74,7 @@ impl Archiver {
     }
 
     /// Returns the start of the open segment, if F + 1 validators report the same one.
-    async fn agreed_start(&self) -> Option<SegmentStart> {
+    async fn segment_start_from_peers(&self) -> Option<SegmentStart> {
         let faulty = self
             .peers
             .rules()
@@ -83,7 +85,7 @@ impl Archiver {
 
         let mut asking = JoinSet::new();
         let mut starts = Vec::new();
-        for peer in self.peers.connected() {
+        for peer in self.peers.connected_validators() {
             let peers = self.peers.clone();
             asking.spawn(timeout(SEGMENT_QUERY_TIMEOUT, async move {
                 peers.ask(&peer, &Request::Segment).await
@@ -118,7 +120,7 @@ impl Archiver {
             // Use the file as far as it can be read. Returning an error here would discard the draft.
             let mut reader = SegmentReader::open(BufReader::new(file), &ledger.chain).ok();
             let offered = std::iter::from_fn(|| reader.as_mut()?.next_block().ok()?);
-            draft.fill(offered, &ledger.blocks, (&rule, interval))
+            draft.add_blocks_before_log(offered, &ledger.blocks, (&rule, interval))
         });
         let has_grown = filling.await?;
         has_grown.then_some(()).ok_or_else(|| {

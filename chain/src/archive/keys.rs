@@ -20,7 +20,7 @@ use super::error::ArchiveError;
 use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 
-const PREFIX: &str = "keys/";
+const KEY_RECORD_PREFIX: &str = "keys/";
 const MAX_RECORD_BYTES: u64 = 1 << 20;
 /// Maximum number of one epoch's keys that are copied into later key records. Without a limit, a
 /// hostile validator could publish so many keys that those records become too large.
@@ -44,7 +44,7 @@ fn slots_of(epoch: Epoch) -> RangeInclusive<RecordSlot> {
 
 /// Whether `epoch` needs another record: its own key is not in `known`, or its records omit a known
 /// key of an earlier epoch. `passed` holds the keys in the epoch's records.
-fn is_incomplete(epoch: Epoch, passed: &KeysByEpoch, known: &KeysByEpoch) -> bool {
+fn needs_key_record(epoch: Epoch, passed: &KeysByEpoch, known: &KeysByEpoch) -> bool {
     let lacks = |(key_epoch, keys): (&Epoch, &Vec<[u8; 32]>)| {
         let has = passed.get(key_epoch).map_or(&[][..], Vec::as_slice);
         has.len() < MAX_KEYS_PER_EPOCH && keys.iter().any(|key| !has.contains(key))
@@ -53,11 +53,11 @@ fn is_incomplete(epoch: Epoch, passed: &KeysByEpoch, known: &KeysByEpoch) -> boo
 }
 
 fn object_name((epoch, slot): RecordSlot) -> String {
-    format!("{PREFIX}{:020}-{slot:010}", epoch.0)
+    format!("{KEY_RECORD_PREFIX}{:020}-{slot:010}", epoch.0)
 }
 
 fn parse_object_name(name: &str) -> Option<RecordSlot> {
-    let (epoch, slot) = name.strip_prefix(PREFIX)?.split_once('-')?;
+    let (epoch, slot) = name.strip_prefix(KEY_RECORD_PREFIX)?.split_once('-')?;
     Some((Epoch(epoch.parse().ok()?), slot.parse().ok()?))
         .filter(|place| object_name(*place) == name)
 }
@@ -74,7 +74,7 @@ impl EpochMembership {
         let genesis: Genesis = decode(&ledger.genesis).map_err(std::io::Error::other)?;
         let ended = ledger
             .state()
-            .ends()?
+            .epoch_end_checkpoints()?
             .into_iter()
             .filter(|end| end.is_last_of_its_epoch());
         let (ends, later): (_, Vec<_>) = ended.filter_map(|end| end.checkpoint.next).unzip();
@@ -112,7 +112,7 @@ impl ChannelKeys<'_> {
         loop {
             let (page, more) = with_store_timeout(self.store.list(
                 self.bucket.clone(),
-                PREFIX.into(),
+                KEY_RECORD_PREFIX.into(),
                 after,
                 1000,
             ))
@@ -191,7 +191,7 @@ impl ChannelKeys<'_> {
 
         // While keys are still missing, a file that cannot be decrypted may be valid. Report the
         // missing key, so that the file is not rejected permanently.
-        let missing = (!self.records.has_history()).then_some(Epoch(0));
+        let missing = (!self.records.has_first_epoch_key()).then_some(Epoch(0));
         if let Some(epoch) = missing.or(listed.unread.first().map(|(epoch, _)| *epoch)) {
             match with_store_timeout(download.range(0..1)?.next()).await {
                 Err(ArchiveError::Store(error)) if error.is_undecryptable() => {
@@ -246,7 +246,7 @@ impl ChannelKeys<'_> {
         // Upload the local copies of key records that the store no longer lists. A restore of its
         // metadata can lose records, which are still needed to decrypt files recovered from the
         // data nodes.
-        for (file, epoch) in self.records.copies() {
+        for (file, epoch) in self.records.list_local_copies() {
             if !listed.files.values().any(|stored| *stored == file) {
                 self.put(&listed, epoch, &self.records.read_copy(&file)?)
                     .await?;
@@ -264,7 +264,7 @@ impl ChannelKeys<'_> {
             // A new member may have written an epoch's first record, without the earlier keys.
             let passed = self.trusted_keys(listed.files.range(slots_of(epoch)), &epochs);
             if listed.unread.range(slots_of(epoch)).next().is_none()
-                && is_incomplete(epoch, &passed, &known)
+                && needs_key_record(epoch, &passed, &known)
             {
                 known
                     .entry(epoch)
@@ -311,12 +311,12 @@ mod tests {
             )
         };
 
-        assert!(is_incomplete(
+        assert!(needs_key_record(
             Epoch(1),
             &KeysByEpoch::new(),
             &keys(&[1], false)
         ));
-        let lacks = |passed| is_incomplete(Epoch(1), &keys(passed, true), &keys(&[1, 2], true));
+        let lacks = |passed| needs_key_record(Epoch(1), &keys(passed, true), &keys(&[1, 2], true));
         assert_eq!(
             [&[][..], &[1], &[2, 1], &[3, 4, 5, 6]].map(lacks),
             [true, true, false, false]

@@ -54,15 +54,15 @@ use crate::index::Index;
 use crate::network::Peers;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
-use buckets::Buckets;
+use buckets::ArchiveBuckets;
 use candidates::{NameSet, PAGE_TIMEOUT, StoredFile};
-use draft::{Draft, DraftStatus};
+use draft::{DraftStatus, SegmentDraft};
 use error::ArchiveError;
 use proofs::put_proof;
 use scan::SealedArchive;
 use status::ArchivePart;
 
-pub(crate) use self::catalog::Catalog;
+pub(crate) use self::catalog::SegmentCatalog;
 pub(crate) use self::context::ArchiveContext;
 pub(crate) use self::level::wait_for_unsupported_level;
 pub(crate) use self::reader::ArchiveReader;
@@ -81,7 +81,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// names among them.
 const TAIL_REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long final blocks may stay unarchived before they are written as a tail segment, in milliseconds.
-const TAIL_AFTER_MS: u64 = 5_000;
+const WRITE_TAIL_AFTER_MS: u64 = 5_000;
 
 /// A locally built segment or tail that has yet to be archived.
 #[derive(Clone)]
@@ -98,12 +98,12 @@ pub(crate) struct Archiver {
     clock: Arc<Clock>,
     notify: Notifier,
     rule: ArchiveRule,
-    buckets: Arc<Buckets>,
-    catalog: Arc<Catalog>,
+    buckets: Arc<ArchiveBuckets>,
+    catalog: Arc<SegmentCatalog>,
     /// The genesis time.
     genesis_time: Time,
     /// The open segment. `None` while a blocking thread owns it, and after an error, which causes a rebuild.
-    draft: Option<Draft>,
+    draft: Option<SegmentDraft>,
     /// The highest block that this validator has seen archived.
     archived: Sequence,
     /// The newest tail of the open segment that this process has verified in the store.
@@ -146,13 +146,17 @@ pub(crate) struct ArchiveSettings {
     pub(crate) index: Option<Arc<Index>>,
     /// The highest block that this validator had seen archived before it started.
     pub(crate) archived: Sequence,
-    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) catalog: Arc<SegmentCatalog>,
     /// Receives the archive's certificates above the local checkpoint. Consensus starts after that.
     pub(crate) newer_certificates: oneshot::Sender<Vec<CertifiedCheckpoint>>,
 }
 
 /// Runs the archiver, the comparison and the upkeep until the process stops.
-pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings: ArchiveSettings) {
+pub(crate) async fn run_archive_tasks(
+    context: ArchiveContext,
+    notify: Notifier,
+    settings: ArchiveSettings,
+) {
     let ArchiveSettings {
         rule,
         genesis_time: time,
@@ -167,7 +171,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
     } = settings;
 
     let buckets = loop {
-        match Buckets::open(&store, &context.ledger).await {
+        match ArchiveBuckets::open(&store, &context.ledger).await {
             Ok(buckets) => break Arc::new(buckets),
             Err(error) => context.status.record_outcome(Some(error.to_string())),
         }
@@ -181,7 +185,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
     let first = context
         .ledger
         .blocks
-        .read(context.ledger.blocks.first())
+        .read(context.ledger.blocks.first_retained_height())
         .ok()
         .flatten();
     let epoch = first.map_or_else(
@@ -224,14 +228,14 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
 
     tokio::join!(
         Box::pin(archiver.run()),
-        Box::pin(compare::compare(
+        Box::pin(compare::run_comparison_loop(
             &context,
             buckets,
             archived,
             newer_certificates,
             &notify
         )),
-        Box::pin(upkeep::upkeep(sealed, time)),
+        Box::pin(upkeep::run_upkeep(sealed, time)),
     );
     buckets.close().await;
 }
@@ -242,7 +246,7 @@ impl Archiver {
         let mut heights = self.context.ledger.subscribe();
         while self.context.ledger.fork().is_none() {
             let outcome = self
-                .round()
+                .run_round()
                 .instrument(wmall_traces::task("archive", None, None))
                 .await;
 
@@ -285,7 +289,7 @@ impl Archiver {
     /// Runs `step` on the draft in a blocking thread, because it does file I/O. Opens the draft if necessary.
     async fn with_draft<T: Send + 'static>(
         &mut self,
-        step: impl FnOnce(&mut Draft, &Ledger) -> Result<T, ArchiveError> + Send + 'static,
+        step: impl FnOnce(&mut SegmentDraft, &Ledger) -> Result<T, ArchiveError> + Send + 'static,
     ) -> Result<T, ArchiveError> {
         let known = self.draft.take();
         let ledger = self.context.ledger.clone();
@@ -293,7 +297,7 @@ impl Archiver {
         let stepped = wmall_tasks::blocking(move || {
             let mut draft = match known {
                 Some(draft) => draft,
-                None => Draft::open(
+                None => SegmentDraft::open(
                     &ledger.directory.join("archive"),
                     &ledger.chain,
                     time,
@@ -310,13 +314,13 @@ impl Archiver {
     }
 
     /// Runs one round of archiving. Returns true if the next round should start immediately.
-    async fn round(&mut self) -> Result<bool, ArchiveError> {
+    async fn run_round(&mut self) -> Result<bool, ArchiveError> {
         let _frame = Frame::enter("round");
         self.buckets.check_rules().await?;
 
         // On timeout, the next round continues the removal. A failure must not hold up archiving.
         if let Ok(Err(error)) =
-            tokio::time::timeout(TAIL_REMOVAL_TIMEOUT, self.remove_outdated()).await
+            tokio::time::timeout(TAIL_REMOVAL_TIMEOUT, self.remove_outdated_tails()).await
         {
             tracing::warn!(
                 name: "tails_that_have_no_use_any_more_can_t_be_removed",
@@ -344,7 +348,7 @@ impl Archiver {
         if let DraftStatus::Lacks(block) = extent {
             // Stop telling peers where the open segment starts. This validator's value is stale,
             // and a peer accepts any start that F + 1 validators report.
-            self.context.status.record_segment(None);
+            self.context.status.set_open_segment_start(None);
             return self.resume_draft(block).await;
         }
 
@@ -352,14 +356,15 @@ impl Archiver {
             return Ok(false);
         };
         let first = start.first;
-        self.context.status.record_segment(Some(start));
+        self.context.status.set_open_segment_start(Some(start));
         self.check_tail(first).await?;
 
         if let DraftStatus::Full(last) = extent {
             if !self.ensure_archived(Kind::Segment, last).await? {
                 return Ok(false);
             }
-            self.with_draft(|draft, _| draft.seal()).await?;
+            self.with_draft(|draft, _| draft.start_next_segment())
+                .await?;
             return Ok(true);
         }
 
@@ -373,7 +378,7 @@ impl Archiver {
             .and_then(|draft| draft.time_of(self.verified_height().next()));
         // Block times can be ahead of the clock if the clocks were set back.
         let age = oldest.map_or(0, |time| self.clock.now().0.abs_diff(time.0));
-        if age >= TAIL_AFTER_MS {
+        if age >= WRITE_TAIL_AFTER_MS {
             let last = self
                 .pending
                 .as_ref()
@@ -385,14 +390,14 @@ impl Archiver {
     }
 
     /// Writes the draft's blocks up to `last` to a local segment file. Returns its archive name and its path.
-    async fn cut(
+    async fn build_segment_file(
         &mut self,
         kind: Kind,
         last: Sequence,
     ) -> Result<(ArchiveName, PathBuf), ArchiveError> {
         let key = self.buckets.sealing_key(&self.context.ledger, last).await?;
         self.with_draft(move |draft, _| {
-            let (path, file) = draft.cut(last, key)?;
+            let (path, file) = draft.write_segment_file(last, key)?;
             Ok((
                 ArchiveName {
                     kind,
@@ -416,7 +421,7 @@ impl Archiver {
         {
             let certified = self.context.ledger.state().stable().cloned();
             let certified = certified.filter(|certified| certified.checkpoint.sequence == last);
-            let (name, path) = self.cut(kind, last).await?;
+            let (name, path) = self.build_segment_file(kind, last).await?;
             self.pending = Some(PendingFile {
                 name,
                 path,
@@ -455,13 +460,13 @@ impl Archiver {
             Some(stored) => stored,
             None => self.buckets.put(&name, &path).await?,
         };
-        self.accept(&stored).await?;
+        self.confirm_archived(&stored).await?;
         Ok(true)
     }
 
     /// Removes the tails that a longer file covers, once this validator's turn has come. Every validator does
     /// this, because the writer may have stopped, or may have written its tail after a longer one existed.
-    async fn remove_outdated(&mut self) -> Result<(), ArchiveError> {
+    async fn remove_outdated_tails(&mut self) -> Result<(), ArchiveError> {
         let Some((before, since)) = self.outdated else {
             return Ok(());
         };
@@ -475,11 +480,11 @@ impl Archiver {
 
         // After a restore of the store, the longer file may be gone, leaving these tails as the only copy.
         let last = Sequence(before.0.saturating_sub(1));
-        let has_longer_file = self.buckets.has_beyond(Kind::Tail, before).await?
-            || self.buckets.has_beyond(Kind::Segment, last).await?;
+        let has_longer_file = self.buckets.has_file_reaching(Kind::Tail, before).await?
+            || self.buckets.has_file_reaching(Kind::Segment, last).await?;
         if has_longer_file {
             self.buckets
-                .remove(&[Kind::Tail, Kind::Checkpoint], before)
+                .remove_files_before(&[Kind::Tail, Kind::Checkpoint], before)
                 .await?;
         }
 
@@ -490,7 +495,7 @@ impl Archiver {
     /// Looks for another validator's tail that extends beyond the verified height. Returns true if one was
     /// verified and accepted.
     async fn accept_peer_tail(&mut self, stable: Sequence) -> Result<bool, ArchiveError> {
-        let first = self.draft.as_ref().map(Draft::first);
+        let first = self.draft.as_ref().map(SegmentDraft::first);
         let interval = self.context.ledger.config.checkpoint_interval;
         let recent = self.context.ledger.state().recent_checkpoints();
         let fits = |name: &ArchiveName| {
@@ -513,9 +518,14 @@ impl Archiver {
 
         // Building the tail for comparison overwrites the local file that `pending` refers to.
         self.pending = None;
-        if self.cut(Kind::Tail, peer_tail.name.last).await?.0 == peer_tail.name {
+        if self
+            .build_segment_file(Kind::Tail, peer_tail.name.last)
+            .await?
+            .0
+            == peer_tail.name
+        {
             // A tail that is gone or not durable must not delay this validator's own tail.
-            return Ok(self.accept(&peer_tail).await.is_ok());
+            return Ok(self.confirm_archived(&peer_tail).await.is_ok());
         }
 
         tracing::warn!(
@@ -528,8 +538,8 @@ impl Archiver {
     }
 
     /// Verifies that the store holds a file durably, then reports the archived height to consensus.
-    async fn accept(&mut self, stored: &StoredFile) -> Result<(), ArchiveError> {
-        let manifest = self.buckets.check(stored).await?;
+    async fn confirm_archived(&mut self, stored: &StoredFile) -> Result<(), ArchiveError> {
+        let manifest = self.buckets.verify_durable(stored).await?;
         let name = stored.name;
 
         self.tail = Some(name).filter(|name| name.kind == Kind::Tail);
@@ -566,7 +576,11 @@ impl Archiver {
     /// genesis to the current validator set.
     async fn put_epochs(&mut self) -> Result<(), ArchiveError> {
         while self.epoch < self.context.ledger.state().head().epoch {
-            let ended = self.context.ledger.state().end_of(self.epoch)?;
+            let ended = self
+                .context
+                .ledger
+                .state()
+                .encoded_epoch_end_checkpoint(self.epoch)?;
             if let Some(bytes) = ended {
                 self.buckets.put_epoch_end(self.epoch, bytes).await?;
             }

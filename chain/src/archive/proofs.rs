@@ -4,7 +4,7 @@ use wmall_archive::{ArchiveName, Kind, SegmentProof};
 use wmall_ledger::{CertifiedCheckpoint, LightClient, decode, encode};
 use wmall_rbft::{Epoch, Sequence, Zip215};
 
-use super::buckets::Buckets;
+use super::buckets::ArchiveBuckets;
 use super::error::ArchiveError;
 use crate::storage::ledger::Ledger;
 
@@ -15,7 +15,7 @@ const MAX_PROOF_BYTES: u64 = 1 << 20;
 /// followed.
 pub(crate) async fn follow_epochs(
     epoch: Epoch,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     client: &mut LightClient,
 ) -> Result<Vec<CertifiedCheckpoint>, ArchiveError> {
     let mut ends = Vec::new();
@@ -27,7 +27,7 @@ pub(crate) async fn follow_epochs(
 
         let mut candidates = buckets.list_at(Kind::Epoch, at)?;
         while let Some(stored) = candidates.next().await? {
-            match follow_end(&stored.name, buckets, client).await {
+            match follow_epoch_record(&stored.name, buckets, client).await {
                 Ok(end) => {
                     ends.push(end);
                     break;
@@ -46,9 +46,9 @@ pub(crate) async fn follow_epochs(
 
 /// Reads an epoch record, verifies that it ends the client's newest epoch, and advances `client` to the next
 /// validator set.
-async fn follow_end(
+async fn follow_epoch_record(
     name: &ArchiveName,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     client: &mut LightClient,
 ) -> Result<CertifiedCheckpoint, ArchiveError> {
     let bytes = buckets.read(name, MAX_PROOF_BYTES).await?;
@@ -67,18 +67,24 @@ async fn follow_end(
 
 pub(crate) async fn read_proof(
     name: &ArchiveName,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
 ) -> Result<SegmentProof, ArchiveError> {
     decode(&buckets.read(name, MAX_PROOF_BYTES).await?)
         .map_err(|why| ArchiveError::NotProven(why.to_string()))
 }
 
 /// Returns a light client for an epoch of the local history, or `None` if the epoch has not begun here.
-pub(crate) fn local_client(ledger: &Ledger, epoch: Epoch) -> Option<LightClient> {
+pub(crate) fn light_client_for_epoch(ledger: &Ledger, epoch: Epoch) -> Option<LightClient> {
     let Some(before) = epoch.0.checked_sub(1) else {
         return Some(ledger.client.clone());
     };
-    let end: CertifiedCheckpoint = decode(&ledger.state().end_of(Epoch(before)).ok()??).ok()?;
+    let end: CertifiedCheckpoint = decode(
+        &ledger
+            .state()
+            .encoded_epoch_end_checkpoint(Epoch(before))
+            .ok()??,
+    )
+    .ok()?;
     let mut client = LightClient::trusting(ledger.chain, &end.checkpoint).ok()?;
     client.follow(&end, &Zip215).ok().map(|()| client)
 }
@@ -89,7 +95,7 @@ pub(crate) fn local_client(ledger: &Ledger, epoch: Epoch) -> Option<LightClient>
 /// current stable checkpoint proves the block.
 pub(crate) async fn put_proof(
     ledger: &Ledger,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     (kind, last): (Kind, Sequence),
     certified: Option<CertifiedCheckpoint>,
 ) -> Result<(), ArchiveError> {

@@ -7,13 +7,13 @@ use wmall_rbft::{Sequence, Zip215};
 
 use super::buckets::StoreProtection;
 use super::error::ArchiveError;
-use super::proofs::{local_client, put_proof, read_proof};
+use super::proofs::{light_client_for_epoch, put_proof, read_proof};
 use super::scan::SealedArchive;
 
 /// The minimum retention that a segment must have left before its blocks are pruned.
 const MIN_RETENTION_LEFT: Duration = Duration::from_secs(90 * 86_400);
 /// Maximum number of segments that are verified and pruned together, which keeps the verification recent.
-const MAX_SEGMENTS: usize = 16;
+const MAX_SEGMENTS_PER_PRUNE: usize = 16;
 
 /// Explains why the store cannot be trusted with the only copy of a segment that was written at `written_ms`.
 pub(super) fn reason_not_to_prune(
@@ -54,8 +54,8 @@ impl SealedArchive<'_> {
         let ledger = &self.context.ledger;
         let Some((needed, newest)) = ledger
             .snapshots
-            .needed_from()
-            .zip(self.catalog.second_newest())
+            .first_block_to_retain()
+            .zip(self.catalog.second_newest_segment_start())
         else {
             return Ok(true);
         };
@@ -63,16 +63,16 @@ impl SealedArchive<'_> {
         let indexed = self
             .index
             .as_ref()
-            .map_or(needed, |index| Sequence(index.next()));
-        let first = ledger.blocks.first();
+            .map_or(needed, |index| Sequence(index.next_block()));
+        let first = ledger.blocks.first_retained_height();
         let limit = needed.min(newest).min(indexed);
 
-        let segments = std::iter::successors(self.catalog.covering(first), |s| {
-            self.catalog.covering(s.last.next())
+        let segments = std::iter::successors(self.catalog.segment_containing(first), |s| {
+            self.catalog.segment_containing(s.last.next())
         });
         let segments: Vec<ArchiveName> = segments
             .take_while(|s| s.last < limit)
-            .take(MAX_SEGMENTS)
+            .take(MAX_SEGMENTS_PER_PRUNE)
             .collect();
         let Some(keep_from) = segments
             .last()
@@ -94,7 +94,7 @@ impl SealedArchive<'_> {
                 return Err(ArchiveError::NotProven(why));
             }
 
-            self.buckets.check(&stored).await?;
+            self.buckets.verify_durable(&stored).await?;
             self.ensure_certificate(segment).await?;
         }
 
@@ -135,7 +135,7 @@ impl SealedArchive<'_> {
             else {
                 continue;
             };
-            let client = local_client(&self.context.ledger, checkpoint.checkpoint.epoch);
+            let client = light_client_for_epoch(&self.context.ledger, checkpoint.checkpoint.epoch);
             if client.is_some_and(|client| {
                 client
                     .check_block((last, &hash), &path, &checkpoint, &Zip215)

@@ -12,9 +12,9 @@ use wmall_client_store::ClientConfig;
 use wmall_ledger::StateError;
 use wmall_rbft::{ChainId, Sequence};
 
-use super::buckets::Buckets;
+use super::buckets::ArchiveBuckets;
 use super::candidates::NameSet;
-use super::catalog::Catalog;
+use super::catalog::SegmentCatalog;
 use super::error::ArchiveError;
 use crate::storage::block_log::BlockLog;
 use crate::storage::key_records::KeyRecords;
@@ -29,9 +29,9 @@ pub(crate) struct ArchiveReader {
     store: ClientConfig,
     chain: ChainId,
     key_records: Option<Arc<KeyRecords>>,
-    catalog: Arc<Catalog>,
+    catalog: Arc<SegmentCatalog>,
     /// Opened on first use.
-    buckets: OnceCell<Buckets>,
+    buckets: OnceCell<ArchiveBuckets>,
     /// Files whose content does not match their names. Any validator can write such files, and retention
     /// keeps them for years.
     invalid: Mutex<NameSet>,
@@ -39,7 +39,7 @@ pub(crate) struct ArchiveReader {
 }
 
 impl ArchiveReader {
-    pub(crate) fn new(store: ClientConfig, ledger: &Ledger, catalog: Arc<Catalog>) -> Self {
+    pub(crate) fn new(store: ClientConfig, ledger: &Ledger, catalog: Arc<SegmentCatalog>) -> Self {
         let buckets = OnceCell::new();
         let invalid = Mutex::default();
         Self {
@@ -53,15 +53,15 @@ impl ArchiveReader {
         }
     }
 
-    async fn buckets(&self) -> Result<&Buckets, ArchiveError> {
+    async fn buckets(&self) -> Result<&ArchiveBuckets, ArchiveError> {
         self.buckets
             .get_or_try_init(|| {
-                Buckets::open_for(&self.store, &self.chain, self.key_records.clone())
+                ArchiveBuckets::open_for(&self.store, &self.chain, self.key_records.clone())
             })
             .await
     }
 
-    fn invalid(&self) -> MutexGuard<'_, NameSet> {
+    fn lock_invalid_names(&self) -> MutexGuard<'_, NameSet> {
         self.invalid.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -72,7 +72,7 @@ impl ArchiveReader {
         height: Sequence,
         path: &Path,
     ) -> Result<Option<SegmentReader<BufReader<File>>>, ArchiveError> {
-        let Some(name) = self.catalog.covering(height) else {
+        let Some(name) = self.catalog.segment_containing(height) else {
             return Ok(None);
         };
 
@@ -105,8 +105,8 @@ impl ArchiveReader {
             .map_err(|_| ArchiveError::Ended)?;
         let buckets = self.buckets().await?;
 
-        if let Some(name) = self.catalog.covering(height) {
-            match buckets.block(&name, height, &self.chain).await {
+        if let Some(name) = self.catalog.segment_containing(height) {
+            match buckets.read_block(&name, height, &self.chain).await {
                 Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
                 Err(error) if !error.is_permanent() => return Err(error),
                 // After a restore of the store, another file may contain the block.
@@ -118,9 +118,10 @@ impl ArchiveReader {
         // segment yet.
         for kind in [Kind::Segment, Kind::Tail] {
             let mut candidates = buckets.list_between(kind, height, stable)?;
-            let fits = |name: &ArchiveName| name.first <= height && !self.invalid().has(name);
+            let fits =
+                |name: &ArchiveName| name.first <= height && !self.lock_invalid_names().has(name);
             while let Some(stored) = candidates.find(fits).await? {
-                let read = buckets.block(&stored.name, height, &self.chain).await;
+                let read = buckets.read_block(&stored.name, height, &self.chain).await;
                 let why = match read {
                     Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => {
                         return Ok(block);
@@ -130,7 +131,8 @@ impl ArchiveReader {
                     )),
                     Err(error) => error,
                 };
-                self.invalid().skip_if_invalid(&stored.name, why)?;
+                self.lock_invalid_names()
+                    .skip_if_invalid(&stored.name, why)?;
             }
         }
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use wmall_archive::{ArchiveName, Kind, SegmentStart};
 use wmall_rbft::{Sequence, Time};
 
-use super::draft::{Draft, DraftStatus};
+use super::draft::{DraftStatus, SegmentDraft};
 use super::error::ArchiveError;
 use super::proofs::put_proof;
 use super::scan::{MissingItem, SealedArchive};
@@ -35,7 +35,7 @@ impl SealedArchive<'_> {
                     .context
                     .ledger
                     .state()
-                    .end_of(epoch)?
+                    .encoded_epoch_end_checkpoint(epoch)?
                     .ok_or(ArchiveError::Block(end))?;
                 self.buckets.put_epoch_end(epoch, record).await
             }
@@ -64,7 +64,7 @@ impl SealedArchive<'_> {
             if self.buckets.find(&name).await?.is_some() {
                 return Ok(());
             }
-            if first < self.context.ledger.blocks.first() {
+            if first < self.context.ledger.blocks.first_retained_height() {
                 let path = directory.join("salvaged");
                 self.buckets
                     .salvage(&self.catalog.manifest(&name)?, &path)
@@ -77,7 +77,7 @@ impl SealedArchive<'_> {
         let mut replaced = known;
         while next <= last {
             let (name, path) = self
-                .rebuild(
+                .rebuild_segment(
                     directory,
                     self.segment_start_at(next, genesis_time).await?,
                     last,
@@ -96,7 +96,7 @@ impl SealedArchive<'_> {
         first: Sequence,
         genesis_time: Time,
     ) -> Result<SegmentStart, ArchiveError> {
-        if first < self.context.ledger.blocks.first() {
+        if first < self.context.ledger.blocks.first_retained_height() {
             return Err(ArchiveError::Block(first));
         }
 
@@ -125,7 +125,7 @@ impl SealedArchive<'_> {
 
     /// Rebuilds the segment that begins at `start` from local blocks, and writes it to a file. The
     /// segment ends when it is full according to the chain's `ArchiveRule`, or at block `last`.
-    async fn rebuild(
+    async fn rebuild_segment(
         &self,
         directory: &Path,
         start: SegmentStart,
@@ -135,7 +135,7 @@ impl SealedArchive<'_> {
         let rule = self.rule;
         let directory = directory.to_path_buf();
         let rebuilt = wmall_tasks::blocking(move || {
-            let mut draft = Draft::begin(&directory, &ledger.chain, start)?;
+            let mut draft = SegmentDraft::begin(&directory, &ledger.chain, start)?;
             let last = match draft.extend(
                 &ledger.blocks,
                 last,
@@ -151,7 +151,7 @@ impl SealedArchive<'_> {
 
         let first = draft.first();
         let key = self.buckets.sealing_key(&self.context.ledger, last).await?;
-        let (path, file) = wmall_tasks::blocking(move || draft.cut(last, key))
+        let (path, file) = wmall_tasks::blocking(move || draft.write_segment_file(last, key))
             .await
             .map_err(|_| ArchiveError::Ended)??;
         Ok((
@@ -168,7 +168,7 @@ impl SealedArchive<'_> {
     async fn upload_segment(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {
         let stored = self.buckets.put(name, path).await?;
         self.catalog
-            .add(name, &self.buckets.check(&stored).await?)?;
+            .add(name, &self.buckets.verify_durable(&stored).await?)?;
         tracing::info!(
             name: "a_missing_segment_is_back_in_the_archive",
             %name,

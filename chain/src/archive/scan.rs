@@ -11,9 +11,9 @@ use wmall_archive::{ArchiveName, Kind};
 use wmall_ledger::ArchiveRule;
 use wmall_rbft::{Epoch, Sequence};
 
-use super::buckets::Buckets;
+use super::buckets::ArchiveBuckets;
 use super::candidates::NameSet;
-use super::catalog::Catalog;
+use super::catalog::SegmentCatalog;
 use super::context::ArchiveContext;
 use super::error::ArchiveError;
 use super::segments::{last_header, max_segment_bytes};
@@ -62,8 +62,8 @@ pub(super) struct SealedArchive<'a> {
     pub(super) context: &'a ArchiveContext,
     pub(super) reader: &'a BlockReader,
     pub(super) index: &'a Option<Arc<Index>>,
-    pub(super) buckets: &'a Buckets,
-    pub(super) catalog: &'a Catalog,
+    pub(super) buckets: &'a ArchiveBuckets,
+    pub(super) catalog: &'a SegmentCatalog,
     pub(super) rule: ArchiveRule,
 }
 
@@ -98,10 +98,14 @@ impl SealedArchive<'_> {
                 }
             });
         segments.await?;
-        let certified = self.heights_of(Kind::Checkpoint, end).await?;
+        let certified = self.list_file_heights(Kind::Checkpoint, end).await?;
 
         let mut next = Sequence(1);
-        while let Some(name) = self.catalog.next_from(next).filter(|name| name.last <= end) {
+        while let Some(name) = self
+            .catalog
+            .first_segment_reaching(next)
+            .filter(|name| name.last <= end)
+        {
             // A listing ends early if the store is flooded with names, so absence is confirmed by a lookup.
             if !listed.contains(&name) && self.buckets.find(&name).await?.is_none() {
                 missing.push(MissingItem::Blocks {
@@ -110,7 +114,9 @@ impl SealedArchive<'_> {
                     known: Some(name),
                 });
             }
-            if !certified.contains(&name.last) && !self.exists(Kind::Checkpoint, name.last).await? {
+            if !certified.contains(&name.last)
+                && !self.has_file_at(Kind::Checkpoint, name.last).await?
+            {
                 missing.push(MissingItem::Certificate(name));
             }
             next = name.last.next();
@@ -127,10 +133,10 @@ impl SealedArchive<'_> {
     /// Finds the missing epoch records. A record is expected once a later block is persisted, because it is
     /// written before the first file that has such a block.
     async fn missing_epoch_records(&self) -> Result<Vec<MissingItem>, ArchiveError> {
-        let ends = self.context.ledger.state().ends()?;
-        let persisted = self.context.consensus.persisted();
+        let ends = self.context.ledger.state().epoch_end_checkpoints()?;
+        let persisted = self.context.consensus.archived_height();
         let recorded = self
-            .heights_of(Kind::Epoch, Sequence(ends.len() as u64))
+            .list_file_heights(Kind::Epoch, Sequence(ends.len() as u64))
             .await?;
 
         let mut missing = Vec::new();
@@ -139,7 +145,7 @@ impl SealedArchive<'_> {
             .filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence < persisted)
         {
             let number = Sequence(end.checkpoint.epoch.0);
-            if !recorded.contains(&number) && !self.exists(Kind::Epoch, number).await? {
+            if !recorded.contains(&number) && !self.has_file_at(Kind::Epoch, number).await? {
                 missing.push(MissingItem::EpochRecord(
                     end.checkpoint.epoch,
                     end.checkpoint.sequence,
@@ -149,7 +155,7 @@ impl SealedArchive<'_> {
         Ok(missing)
     }
 
-    async fn heights_of(
+    async fn list_file_heights(
         &self,
         kind: Kind,
         end: Sequence,
@@ -162,7 +168,7 @@ impl SealedArchive<'_> {
         Ok(heights)
     }
 
-    async fn exists(&self, kind: Kind, height: Sequence) -> Result<bool, ArchiveError> {
+    async fn has_file_at(&self, kind: Kind, height: Sequence) -> Result<bool, ArchiveError> {
         Ok(self
             .buckets
             .list_between(kind, height, height)?
@@ -181,7 +187,7 @@ impl SealedArchive<'_> {
         let mut next = Sequence(1);
         let mut missing = Vec::new();
         while next <= end {
-            if let Some(name) = self.catalog.covering(next) {
+            if let Some(name) = self.catalog.segment_containing(next) {
                 next = name.last.next();
                 continue;
             }
@@ -197,7 +203,7 @@ impl SealedArchive<'_> {
                 .await?;
             let later = [
                 listed.map(|stored| stored.name),
-                self.catalog.next_from(next),
+                self.catalog.first_segment_reaching(next),
             ];
             let resumes = later
                 .into_iter()
@@ -245,7 +251,8 @@ impl SealedArchive<'_> {
         for name in found.iter().rev().map(|stored| &stored.name) {
             // Reading the whole archive would take days. A segment is read only if it covers local
             // blocks, which will then be pruned, or if several files claim the same blocks.
-            let must_read = found.len() > 1 || name.last >= self.context.ledger.blocks.first();
+            let must_read =
+                found.len() > 1 || name.last >= self.context.ledger.blocks.first_retained_height();
             match if must_read {
                 self.verify(name).await
             } else {

@@ -6,7 +6,7 @@ use wmall_archive::{ArchiveName, Kind, SegmentReader};
 use wmall_ledger::{ArchiveRule, Header, MAX_BLOCK_BYTES};
 use wmall_rbft::{ChainId, Sequence};
 
-use super::buckets::Buckets;
+use super::buckets::ArchiveBuckets;
 use super::candidates::NameSet;
 use super::error::ArchiveError;
 
@@ -19,8 +19,8 @@ pub(crate) fn max_segment_bytes(rule: &ArchiveRule, checkpoint_interval: u64) ->
 
 /// Finds a file that contains block `next`: a sealed segment, or else a tail. `wanted` is the last block that
 /// the caller needs.
-pub(crate) async fn next_file(
-    buckets: &Buckets,
+pub(crate) async fn find_file_containing(
+    buckets: &ArchiveBuckets,
     invalid: &NameSet,
     rule: &ArchiveRule,
     (next, wanted): (Sequence, Sequence),

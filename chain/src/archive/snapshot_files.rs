@@ -14,7 +14,7 @@ use wmall_client_store::{SEGMENT, SealKeys};
 use wmall_ledger::{decode, encode};
 use wmall_proto::FileId;
 
-use super::buckets::Buckets;
+use super::buckets::ArchiveBuckets;
 use super::error::ArchiveError;
 use crate::storage::file_id::file_id;
 use crate::storage::ledger::Ledger;
@@ -27,7 +27,7 @@ pub(super) struct SnapshotFiles {
     pub(super) index: Vec<u8>,
 }
 
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, ArchiveError> {
     Ok(wmall_tasks::blocking(work)
@@ -48,7 +48,7 @@ impl SnapshotFiles {
         let mut index = snapshot.index.to_bytes(&ledger.chain);
         if let Some(key) = key {
             let snapshots = ledger.snapshots.clone();
-            (files, index) = blocking(move || {
+            (files, index) = run_blocking(move || {
                 let pair = |file: &FileId| {
                     Ok((
                         *file,
@@ -93,7 +93,7 @@ impl SnapshotFiles {
 /// Uploads the snapshot's file at `path`, encrypted if there is a `key`.
 pub(super) async fn put_file(
     ledger: &Ledger,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     name: &ArchiveName,
     path: PathBuf,
     key: Option<SealKeys>,
@@ -104,7 +104,7 @@ pub(super) async fn put_file(
 
     let sealed = ledger.directory.join("snapshot-part.sealed");
     let out = sealed.clone();
-    let written = blocking(move || {
+    let written = run_blocking(move || {
         io::copy(
             &mut BufReader::with_capacity(SEGMENT, key.reader(File::open(path)?)?),
             &mut File::create(out)?,
@@ -124,7 +124,7 @@ pub(super) async fn put_file(
 /// empty unless the chain is a channel.
 pub(crate) async fn read_index(
     ledger: &Ledger,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     name: &ArchiveName,
 ) -> Result<(SnapshotIndex, BTreeMap<FileId, FileId>), ArchiveError> {
     let (index, table): (Vec<u8>, Vec<(FileId, FileId)>) = match ledger.key_records {

@@ -11,7 +11,7 @@ use wmall_ledger::encode;
 use wmall_rbft::Sequence;
 use wmall_traces::Frame;
 
-use super::buckets::Buckets;
+use super::buckets::ArchiveBuckets;
 use super::context::ArchiveContext;
 use super::error::ArchiveError;
 use super::proofs::put_proof;
@@ -36,7 +36,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
     let mut archived = Vec::new();
 
     let buckets = loop {
-        match Buckets::open(&store, &context.ledger).await {
+        match ArchiveBuckets::open(&store, &context.ledger).await {
             Ok(buckets) => break buckets,
             // The archiver reports this error.
             Err(_) => tokio::time::sleep(RETRY_DELAY).await,
@@ -77,7 +77,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
 
         if snapshots.at(done).is_some()
             && context.write_delay(done).is_some()
-            && is_missing(&buckets, done, &archived)
+            && is_snapshot_incomplete(&buckets, done, &archived)
                 .await
                 .is_ok_and(|is_missing| is_missing)
         {
@@ -92,13 +92,13 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             done = Sequence(0);
         }
 
-        check_at = Instant::now() + buckets.interval(CHECK_INTERVAL);
+        check_at = Instant::now() + buckets.check_interval(CHECK_INTERVAL);
     }
 }
 
 /// Whether a file or the certificate of an archived snapshot has disappeared from the store.
-async fn is_missing(
-    buckets: &Buckets,
+async fn is_snapshot_incomplete(
+    buckets: &ArchiveBuckets,
     height: Sequence,
     names: &[ArchiveName],
 ) -> Result<bool, ArchiveError> {
@@ -123,7 +123,7 @@ async fn is_missing(
 async fn ensure_archived(
     context: &ArchiveContext,
     snapshots: &Snapshots,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     snapshot: &LocalSnapshot,
 ) -> Result<Vec<ArchiveName>, ArchiveError> {
     let _frame = Frame::enter("archiving a snapshot");
@@ -169,7 +169,7 @@ async fn ensure_archived(
         return Ok(all);
     };
     // Keep this snapshot even if newer local ones have replaced it, since none of those is archived yet.
-    let removing = buckets.remove(
+    let removing = buckets.remove_files_before(
         &[Kind::Snapshot, Kind::Part, Kind::History],
         oldest.min(sequence),
     );
@@ -186,7 +186,7 @@ async fn ensure_archived(
 /// snapshot.
 async fn wait_for_turn(
     context: &ArchiveContext,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     sequence: Sequence,
     files: &[ArchiveName],
 ) -> Result<Option<usize>, ArchiveError> {
@@ -220,7 +220,7 @@ async fn wait_for_turn(
 /// Writes the epoch records and the certificate that prove a snapshot from the genesis.
 async fn put_proofs(
     ledger: &Ledger,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     snapshot: &LocalSnapshot,
 ) -> Result<(), ArchiveError> {
     // The records of recent epochs may not have been written with a segment yet.

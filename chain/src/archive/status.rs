@@ -55,7 +55,7 @@ impl ArchiveStatus {
     }
 
     /// Sets or clears the reason why the archive is not durable enough to allow pruning.
-    pub(crate) fn set_weakness(&self, weakness: Option<String>) {
+    pub(crate) fn set_reason_not_to_prune(&self, weakness: Option<String>) {
         self.lock().weakness = weakness;
     }
 
@@ -66,7 +66,7 @@ impl ArchiveStatus {
 
     /// Returns `persisted`, the height up to which blocks count as archived, lowered to just before
     /// the first block that is missing from the archive.
-    pub(crate) fn limit_persisted(&self, persisted: u64) -> u64 {
+    pub(crate) fn cap_at_first_gap(&self, persisted: u64) -> u64 {
         let archive = self.lock();
         let firsts = archive.gaps.values().filter_map(|gap| gap.first_block);
         firsts
@@ -138,11 +138,11 @@ impl ArchiveStatus {
     }
 
     /// Returns the start of the open segment, or `None` if this validator does not know it.
-    pub(crate) fn segment(&self) -> Option<SegmentStart> {
+    pub(crate) fn open_segment_start(&self) -> Option<SegmentStart> {
         self.lock().segment.clone()
     }
 
-    pub(crate) fn record_segment(&self, start: Option<SegmentStart>) {
+    pub(crate) fn set_open_segment_start(&self, start: Option<SegmentStart>) {
         self.lock().segment = start;
     }
 }
@@ -177,13 +177,13 @@ mod tests {
         };
 
         status.set_gap(ArchivePart::Snapshot, gap(None));
-        assert_eq!(status.limit_persisted(70), 70);
+        assert_eq!(status.cap_at_first_gap(70), 70);
 
         status.set_gap(ArchivePart::Tail, gap(Some(61)));
         status.set_gap(ArchivePart::Sealed, gap(Some(21)));
-        assert_eq!(status.limit_persisted(70), 20);
+        assert_eq!(status.cap_at_first_gap(70), 20);
 
         status.set_gap(ArchivePart::Sealed, None);
-        assert_eq!(status.limit_persisted(70), 60);
+        assert_eq!(status.cap_at_first_gap(70), 60);
     }
 }

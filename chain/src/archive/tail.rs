@@ -39,8 +39,9 @@ impl Archiver {
             }
         }
 
-        let is_missing =
-            self.tail.is_none() && self.archived >= first && !self.is_covered(first).await?;
+        let is_missing = self.tail.is_none()
+            && self.archived >= first
+            && !self.is_tail_superseded(first).await?;
         let description = format!("blocks {first} to {}", self.archived);
         let gap = is_missing.then_some(ArchiveGap {
             first_block: Some(first),
@@ -48,13 +49,13 @@ impl Archiver {
         });
         self.context.status.set_gap(ArchivePart::Tail, gap);
 
-        self.check_tail_at = Instant::now() + self.buckets.interval(TAIL_CHECK_INTERVAL);
+        self.check_tail_at = Instant::now() + self.buckets.check_interval(TAIL_CHECK_INTERVAL);
         Ok(())
     }
 
     /// Whether a longer tail or a segment has replaced the tail. Tails are listed first, because a segment is
     /// written before its tails are removed.
-    async fn is_covered(&self, first: Sequence) -> Result<bool, ArchiveError> {
+    async fn is_tail_superseded(&self, first: Sequence) -> Result<bool, ArchiveError> {
         for (kind, from) in [(Kind::Tail, self.archived), (Kind::Segment, first)] {
             let covers = |name: &ArchiveName| name.first <= first && !self.invalid.has(name);
             if self

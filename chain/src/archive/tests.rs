@@ -9,7 +9,7 @@ use wmall_rbft::{Batch, To};
 
 use super::*;
 use crate::network::queues;
-use crate::node::parts::Parts;
+use crate::node::parts::ValidatorParts;
 use crate::tests::{Chain, wait_until};
 
 fn archived_chain() -> Chain {
@@ -38,9 +38,9 @@ fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
 }
 
 /// Returns the segment of blocks 1 to `last`, as this validator derives it.
-fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
+fn segment(chain: &Chain, parts: &ValidatorParts, last: Sequence) -> Vec<u8> {
     let directory = tempfile::tempdir().unwrap();
-    let mut draft = Draft::open(
+    let mut draft = SegmentDraft::open(
         directory.path(),
         &parts.ledger.chain,
         chain.genesis.time,
@@ -58,7 +58,7 @@ fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
             ),
         )
         .unwrap();
-    std::fs::read(draft.cut(last, None).unwrap().0).unwrap()
+    std::fs::read(draft.write_segment_file(last, None).unwrap().0).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -68,11 +68,12 @@ async fn segments_ignore_differing_batch_signatures() {
     let key = key_of(&chain, 3);
     let inbound = queues().0;
     let own = chain.parts_of(3);
-    let stored = |parts: &Parts, digest| parts.batches.get(&digest).map(|held| held.batch.clone());
+    let stored =
+        |parts: &ValidatorParts, digest| parts.batches.get(&digest).map(|held| held.batch.clone());
     let origin = Peers::bind(
         chain.configs[3].raw.listen,
         key.clone(),
-        own.network(),
+        own.network_handles(),
         inbound,
         Arc::default(),
     )

@@ -19,7 +19,7 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum number of missing items that the status lists by name. The rest are only counted.
 const MAX_NAMED_GAPS: usize = 3;
 
-struct Upkeep<'a> {
+struct ArchiveUpkeep<'a> {
     sealed: SealedArchive<'a>,
     genesis_time: Time,
     invalid: NameSet,
@@ -35,11 +35,11 @@ struct Upkeep<'a> {
 
 /// Periodically scans the archive, repairs gaps and prunes local blocks, until the validator stops
 /// or finds a fork.
-pub(super) async fn upkeep(sealed: SealedArchive<'_>, genesis_time: Time) {
+pub(super) async fn run_upkeep(sealed: SealedArchive<'_>, genesis_time: Time) {
     let (invalid, oldest_written_ms, scanned_to, prune_error) = Default::default();
     let next_scan = Instant::now();
     let backoff = TICK_INTERVAL;
-    let mut upkeep = Upkeep {
+    let mut upkeep = ArchiveUpkeep {
         sealed,
         genesis_time,
         invalid,
@@ -55,11 +55,11 @@ pub(super) async fn upkeep(sealed: SealedArchive<'_>, genesis_time: Time) {
             // The archiver reports a store that is unreachable.
             tracing::debug!(%error, "cannot check the archive");
         }
-        tokio::time::sleep(sealed.buckets.interval(TICK_INTERVAL)).await;
+        tokio::time::sleep(sealed.buckets.check_interval(TICK_INTERVAL)).await;
     }
 }
 
-fn gap_of(missing: &[MissingItem]) -> Option<ArchiveGap> {
+fn summarize_missing(missing: &[MissingItem]) -> Option<ArchiveGap> {
     let first_block = missing.iter().map(MissingItem::first_block).min()?;
     let named: Vec<String> = missing
         .iter()
@@ -79,7 +79,7 @@ fn gap_of(missing: &[MissingItem]) -> Option<ArchiveGap> {
     })
 }
 
-impl Upkeep<'_> {
+impl ArchiveUpkeep<'_> {
     async fn tick(&mut self) -> Result<(), ArchiveError> {
         let SealedArchive {
             context,
@@ -91,7 +91,7 @@ impl Upkeep<'_> {
         // snapshot may not know yet where that is.
         let Some(end) = context
             .status
-            .segment()
+            .open_segment_start()
             .map(|open| Sequence(open.first.0.saturating_sub(1)))
         else {
             return Ok(());
@@ -105,7 +105,9 @@ impl Upkeep<'_> {
         // After a snapshot restore, the archiver can jump ahead to a later segment. The segments
         // that it skipped are not in the catalog, so a scan must find them.
         let mut unscanned = std::iter::successors(Some(self.scanned_to.next()), |next| {
-            catalog.covering(*next).map(|segment| segment.last.next())
+            catalog
+                .segment_containing(*next)
+                .map(|segment| segment.last.next())
         });
         let has_skipped = !unscanned.any(|next| next > end);
 
@@ -122,7 +124,7 @@ impl Upkeep<'_> {
         let weak = reason_not_to_prune(&protection, self.oldest_written_ms.unwrap_or(now), now);
         context
             .status
-            .set_weakness(weak.clone().or_else(|| self.prune_error.clone()));
+            .set_reason_not_to_prune(weak.clone().or_else(|| self.prune_error.clone()));
 
         if weak.is_none() && context.ledger.fork().is_none() {
             let pruned = self.sealed.prune(&protection).await;
@@ -143,7 +145,7 @@ impl Upkeep<'_> {
         self.sealed
             .context
             .status
-            .set_gap(ArchivePart::Sealed, gap_of(&scanned.missing));
+            .set_gap(ArchivePart::Sealed, summarize_missing(&scanned.missing));
         self.oldest_written_ms = scanned.oldest_written_ms;
         self.scanned_to = end;
 

@@ -14,7 +14,7 @@ use wmall_tasks::SpawnBoxed;
 
 use super::event::LocalEvent;
 use super::guard::proves_log_stale;
-use super::{Engine, EngineParts, Events};
+use super::{Engine, EngineParts, EventChannels};
 use crate::error::RunError;
 use crate::storage::state::LedgerState;
 use crate::storage::vote_log::VoteLog;
@@ -35,9 +35,9 @@ async fn keep_alive() {
 impl Engine {
     /// Waits for the first comparison with the archive, and returns the certificates above the local
     /// checkpoint. Returns `None` on shutdown.
-    pub(super) async fn await_comparison(
+    pub(super) async fn await_archive_comparison(
         &mut self,
-        events: &mut Events,
+        events: &mut EventChannels,
         shutdown: &Shutdown,
     ) -> Result<Option<Vec<CertifiedCheckpoint>>, RunError> {
         self.update_links()?;
@@ -53,7 +53,7 @@ impl Engine {
     }
 
     /// Withholds votes until the state has reached the newest of these certificates.
-    pub(super) fn adopt_at_start(&mut self, newer: &[CertifiedCheckpoint]) {
+    pub(super) fn adopt_archive_certificates(&mut self, newer: &[CertifiedCheckpoint]) {
         let Some(height) = newer
             .iter()
             .map(|certified| certified.checkpoint.sequence)
@@ -63,7 +63,7 @@ impl Engine {
         };
 
         tracing::info!(%height, "the archive has a newer certified checkpoint; catching up before voting");
-        self.parts.status.set_adopting(Some(height));
+        self.parts.status.set_height_required_to_vote(Some(height));
         // Treat the votes as lost even if the log already says that they are. A log restored from a
         // backup may hold a rejoin nonce that was used before, and `forget_votes` draws a new one.
         if self.is_log_stale(newer) {
@@ -72,9 +72,9 @@ impl Engine {
     }
 
     /// Handles certificates that were found after consensus started, for example after a store outage.
-    pub(super) fn adopt_late(&mut self, newer: &[CertifiedCheckpoint]) {
+    pub(super) fn adopt_late_certificates(&mut self, newer: &[CertifiedCheckpoint]) {
         if self.parts.votes.durable().amnesia.is_none() && self.is_log_stale(newer) {
-            self.adopt_at_start(newer);
+            self.adopt_archive_certificates(newer);
         }
     }
 
@@ -98,19 +98,19 @@ impl Engine {
     }
 
     /// Allows votes again once the archive's checkpoint is reached.
-    pub(super) fn end_adoption(&self) {
+    pub(super) fn resume_voting_if_caught_up(&self) {
         let status = &self.parts.status;
         if status
-            .adopting()
+            .height_required_to_vote()
             .is_some_and(|height| height <= self.replica.executed().0)
         {
-            status.set_adopting(None);
+            status.set_height_required_to_vote(None);
         }
     }
 
     /// Whether `message` must be dropped because it can carry a vote, and this validator is still
     /// catching up to the archive. Dropping is safe, because consensus tolerates lost messages.
-    pub(super) fn withholds(&self, message: &Message) -> bool {
+    pub(super) fn must_withhold(&self, message: &Message) -> bool {
         use Message::{Checkpoint, Commit, NewView, Pqc, PrePrepare, Prepare, ViewChange};
         matches!(
             message,
@@ -121,7 +121,7 @@ impl Engine {
                 | ViewChange(_)
                 | NewView(_)
                 | Pqc(_)
-        ) && self.parts.status.adopting().is_some()
+        ) && self.parts.status.height_required_to_vote().is_some()
     }
 
     /// Stops consensus until shutdown. The process keeps running so that its status reports the fork.
@@ -164,7 +164,7 @@ impl Engine {
             let status = &syncer.consensus;
             let is_new = || ledger.state().head().sequence.0 == 0;
             let mut heights = ledger.subscribe();
-            let mut is_due = is_new() || status.adopting().is_some();
+            let mut is_due = is_new() || status.height_required_to_vote().is_some();
 
             loop {
                 if is_due && is_new() {
@@ -193,8 +193,9 @@ impl Engine {
 
                 // One search of the archive finds checkpoints of only one epoch. While catching up
                 // to the archive, search again as soon as the stable checkpoint advances.
-                let reached =
-                    heights.wait_for(|now| now.stable > stable && status.adopting().is_some());
+                let reached = heights.wait_for(|now| {
+                    now.stable > stable && status.height_required_to_vote().is_some()
+                });
                 let _ = tokio::time::timeout(ARCHIVE_POLL_INTERVAL, reached).await;
                 let is_behind = archive.is_archive_ahead_of(heights.borrow().stable);
                 is_due = is_new() || is_behind || status.is_isolated();
@@ -219,7 +220,7 @@ pub(crate) fn adopt_stable_checkpoint(
 
     let mut records = Vec::new();
     let mut last = votes.durable().set.epoch();
-    for end in state.ends()? {
+    for end in state.epoch_end_checkpoints()? {
         let Some((base, keys)) = end.checkpoint.next else {
             continue;
         };

@@ -44,7 +44,7 @@ impl BatchBounds {
     }
 
     /// Records that the maximum number of batches is `max` from block `since` on.
-    pub(super) fn change(&mut self, since: Sequence, max: usize) {
+    pub(super) fn set_max_batches(&mut self, since: Sequence, max: usize) {
         let former = std::mem::replace(&mut self.current, max);
         if former != max {
             self.previous.push((since, former));
@@ -67,12 +67,12 @@ impl BatchBounds {
     }
 
     /// Returns the maximum number of batches accepted in a proposal from another validator.
-    pub(super) fn accepted_count(&self, stable: Sequence) -> usize {
+    pub(super) fn max_accepted_batches(&self, stable: Sequence) -> usize {
         self.active_limits(1, stable).fold(0, usize::max)
     }
 
     /// Returns the maximum size in bytes accepted for a batch from another validator.
-    pub(super) fn accepted_bytes(&self, stable: Sequence) -> usize {
+    pub(super) fn max_accepted_batch_bytes(&self, stable: Sequence) -> usize {
         MAX_BLOCK_BYTES / self.active_limits(1, stable).next().unwrap_or(1).max(1)
     }
 
@@ -81,7 +81,7 @@ impl BatchBounds {
     /// A raised limit takes effect only after two consensus windows. Batches built under the old,
     /// lower limit may be larger, and must be in blocks by then, so that no block exceeds its size
     /// limit.
-    pub(super) fn proposed_count(&self, stable: Sequence) -> usize {
+    pub(super) fn max_proposed_batches(&self, stable: Sequence) -> usize {
         self.active_limits(2, stable).fold(usize::MAX, usize::min)
     }
 
@@ -106,12 +106,15 @@ mod tests {
     /// block.
     fn limits_at(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
         let at = Sequence(stable);
-        let [accepted, made] = [bounds.accepted_bytes(at), bounds.own_batch_bytes(at)]
-            .map(|bytes| MAX_BLOCK_BYTES / bytes);
+        let [accepted, made] = [
+            bounds.max_accepted_batch_bytes(at),
+            bounds.own_batch_bytes(at),
+        ]
+        .map(|bytes| MAX_BLOCK_BYTES / bytes);
         [
-            bounds.accepted_count(at),
+            bounds.max_accepted_batches(at),
             accepted,
-            bounds.proposed_count(at),
+            bounds.max_proposed_batches(at),
             made,
         ]
     }
@@ -119,7 +122,7 @@ mod tests {
     #[test]
     fn batch_size_grows_only_after_the_old_count_limit_expires() {
         let mut bounds = BatchBounds::with_epoch_base(64, 40, None);
-        bounds.change(Sequence(101), 8);
+        bounds.set_max_batches(Sequence(101), 8);
         assert_eq!(limits_at(&bounds, 140), [64, 64, 8, 64]);
         assert_eq!(limits_at(&bounds, 141), [8, 8, 8, 64]);
         assert_eq!(limits_at(&bounds, 181), [8; 4]);
@@ -128,7 +131,7 @@ mod tests {
     #[test]
     fn batch_count_grows_only_after_the_old_size_limit_expires() {
         let mut bounds = BatchBounds::with_epoch_base(8, 40, None);
-        bounds.change(Sequence(101), 64);
+        bounds.set_max_batches(Sequence(101), 64);
         assert_eq!(limits_at(&bounds, 140), [64, 8, 8, 64]);
         assert_eq!(limits_at(&bounds, 141), [64, 64, 8, 64]);
         assert_eq!(limits_at(&bounds, 181), [64; 4]);

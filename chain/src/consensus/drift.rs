@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use wmall_rbft::Time;
 
 /// Number of recent proposals that the estimate is based on.
-const SAMPLES: usize = 8;
+const MAX_SAMPLES: usize = 8;
 /// Minimum number of samples before the local clock counts as ahead. With fewer, one broken link
 /// may have delayed them all.
 const MIN_SAMPLES: usize = 3;
@@ -28,7 +28,7 @@ impl ClockDrift {
             return;
         }
 
-        if self.samples.len() == SAMPLES {
+        if self.samples.len() == MAX_SAMPLES {
             self.samples.pop_front();
         }
         self.samples
@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn retransmitted_late_proposal_is_not_drift() {
         let mut drift = ClockDrift::default();
-        (0..SAMPLES).for_each(|_| drift.add_sample(Time(1000), Time(9000)));
+        (0..MAX_SAMPLES).for_each(|_| drift.add_sample(Time(1000), Time(9000)));
         assert_eq!(drift.ahead_ms(), 0);
     }
 
@@ -61,7 +61,7 @@ mod tests {
     fn drift_is_the_minimum_of_recent_samples() {
         let mut drift = ClockDrift::default();
         drift.add_sample(Time(1000), Time(1002));
-        (1..SAMPLES as u64).for_each(|n| drift.add_sample(Time(1000 + n), Time(9000 + n)));
+        (1..MAX_SAMPLES as u64).for_each(|n| drift.add_sample(Time(1000 + n), Time(9000 + n)));
         assert_eq!(drift.ahead_ms(), 2);
 
         drift.add_sample(Time(1000), Time(9000));

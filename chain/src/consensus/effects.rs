@@ -16,15 +16,15 @@ use super::batch_bounds::BatchBounds;
 use super::event::LocalEvent;
 use super::{BUSY_BACKOFF, Engine, EngineParts};
 use crate::error::RunError;
-use crate::network::Outgoing;
+use crate::network::OutgoingMessage;
 use crate::status::ConsensusReport;
 use crate::sync::MinimumLag;
 
 impl Engine {
-    pub(super) fn perform(&mut self, output: Output) -> Result<(), RunError> {
+    pub(super) fn perform_output(&mut self, output: Output) -> Result<(), RunError> {
         match output {
             Output::Persist(_) => {}
-            Output::Send { message, .. } if self.withholds(&message) => {}
+            Output::Send { message, .. } if self.must_withhold(&message) => {}
             Output::Send { to, message } => self.send(to, &message),
             Output::SendBatch { to, digest } => self.send_batch(to, digest),
             Output::StoreBatch(digest, batch) => self.store_batch(digest, batch),
@@ -44,8 +44,10 @@ impl Engine {
             Output::Execute(committed) => self.execute(committed),
             Output::SyncState(certificate) => self.start_catch_up(certificate, MinimumLag::Far),
             // While catching up, the state is stale and the rejoin transaction would get the wrong nonce.
-            Output::Rejoin(_) if self.parts.status.adopting().is_some() => {}
-            Output::Rejoin(nonce) => self.submit_duty(duties::Act::Rejoin { nonce }.body())?,
+            Output::Rejoin(_) if self.parts.status.height_required_to_vote().is_some() => {}
+            Output::Rejoin(nonce) => {
+                self.submit_system_transaction(duties::Act::Rejoin { nonce }.body())?
+            }
             Output::Evidence(evidence) => {
                 self.evidence.push(*evidence);
                 self.submit_evidence()?;
@@ -71,7 +73,7 @@ impl Engine {
                 self.parts.metrics.register_seats(set.size());
                 let mut sets = (*self.parts.peers.rules().sets()).clone();
                 sets.insert(set);
-                self.parts.peers.rules().set_sets(sets);
+                self.parts.peers.rules().set_validator_sets(sets);
                 self.update_links()?;
                 self.requeue_own_batches();
             }
@@ -80,15 +82,15 @@ impl Engine {
     }
 
     fn send(&self, to: To, message: &Message) {
-        let outgoing = Outgoing::from(message);
+        let outgoing = OutgoingMessage::from(message);
         self.parts.peers.send(to, &outgoing);
         #[cfg(feature = "testing")]
-        if let Some(second) = super::equivocation::conflicting(
+        if let Some(second) = super::equivocation::conflicting_vote(
             message,
             &self.parts.ledger.chain,
             &self.parts.key.signer(),
         ) {
-            self.parts.peers.send(to, &Outgoing::from(&second));
+            self.parts.peers.send(to, &OutgoingMessage::from(&second));
         }
 
         // Followers learn the height of the chain from checkpoint messages.
@@ -178,7 +180,9 @@ impl Engine {
             votes,
             ..
         } = &mut self.parts;
-        if ledger.restored() <= self.replica.executed() || !ledger.state().is_certified() {
+        if ledger.restored_snapshot_height() <= self.replica.executed()
+            || !ledger.state().is_certified()
+        {
             return Ok(());
         }
 
@@ -189,7 +193,7 @@ impl Engine {
         };
 
         let durable = votes.durable().clone();
-        peers.rules().set_sets(durable.sets.clone());
+        peers.rules().set_validator_sets(durable.sets.clone());
         self.bounds = BatchBounds::new(
             parameters.max_batches as usize,
             ledger.config.window(),
@@ -252,7 +256,9 @@ impl Engine {
         let doing = match replica.doing() {
             _ if self.parts.ledger.fork().is_some() => "forked",
             _ if self.is_starting => "negotiating",
-            "active" | "changing" | "locating" if self.parts.status.adopting().is_some() => {
+            "active" | "changing" | "locating"
+                if self.parts.status.height_required_to_vote().is_some() =>
+            {
                 "updating"
             }
             "active" if replica.is_waiting_for_the_archive() => "waiting",

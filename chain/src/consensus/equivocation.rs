@@ -12,7 +12,7 @@ pub fn begin_equivocating() {
 }
 
 /// Returns the vote to send after `message`, if any.
-pub(super) fn conflicting(
+pub(super) fn conflicting_vote(
     message: &Message,
     chain: &ChainId,
     signer: &dyn Signer,

@@ -37,19 +37,19 @@ pub(crate) fn find_unlogged_vote(
             let certified = entry
                 .committed
                 .as_ref()
-                .and_then(|certificate| guard.certificate(certificate));
+                .and_then(|certificate| guard.unlogged_in_certificate(certificate));
             certified.or_else(|| {
                 entry
                     .proposed
                     .iter()
                     .chain(&entry.votes)
-                    .find_map(|vote| guard.vote(vote))
+                    .find_map(|vote| guard.unlogged_in_vote(vote))
             })
         }),
         Message::PrePrepare { vote, .. } | Message::Prepare(vote) | Message::Commit(vote) => {
-            guard.vote(vote)
+            guard.unlogged_in_vote(vote)
         }
-        Message::ViewChange(change) => return guard.view_change(change),
+        Message::ViewChange(change) => return guard.unlogged_in_view_change(change),
         Message::NewView(new_view)
         | Message::Negotiated {
             new_view: Some(new_view),
@@ -58,7 +58,7 @@ pub(crate) fn find_unlogged_vote(
             return new_view
                 .changes
                 .iter()
-                .find_map(|change| guard.view_change(change));
+                .find_map(|change| guard.unlogged_in_view_change(change));
         }
         _ => None,
     };
@@ -93,23 +93,23 @@ struct VoteGuard<'a> {
 }
 
 impl VoteGuard<'_> {
-    fn view_change(&self, change: &ViewChange) -> Option<UnloggedVote> {
+    fn unlogged_in_view_change(&self, change: &ViewChange) -> Option<UnloggedVote> {
         let Durable { set, view, .. } = self.durable;
         if change.seat == self.own_seat && change.epoch == set.epoch() && change.view > *view {
             return Some(UnloggedVote::View(change.view));
         }
         let mut prepared = change.prepared.iter();
         prepared
-            .find_map(|prepared| self.certificate(&prepared.certificate))
+            .find_map(|prepared| self.unlogged_in_certificate(&prepared.certificate))
             .map(UnloggedVote::Vote)
     }
 
-    fn certificate(&self, certificate: &Certificate) -> Option<Vote> {
+    fn unlogged_in_certificate(&self, certificate: &Certificate) -> Option<Vote> {
         let signed = certificate.seats().any(|seat| seat == self.own_seat);
         (signed && !self.is_accounted_for(&certificate.vote)).then_some(certificate.vote)
     }
 
-    fn vote(&self, vote: &SignedVote) -> Option<Vote> {
+    fn unlogged_in_vote(&self, vote: &SignedVote) -> Option<Vote> {
         (vote.seat == self.own_seat && !self.is_accounted_for(&vote.vote)).then_some(vote.vote)
     }
 

@@ -10,10 +10,10 @@ use crate::error::RunError;
 use crate::network::{Inbound, PeerEvent};
 
 /// Time after which a peer's latest report of a duplicate process expires.
-const TWIN_REPORT_EXPIRY: Duration = Duration::from_secs(10);
+const DUPLICATE_KEY_REPORT_EXPIRY: Duration = Duration::from_secs(10);
 /// How long a peer must keep reporting a duplicate process for the report to count. Connections left over
 /// from this validator's previous process time out sooner.
-const TWIN_REPORT_MIN_DURATION: Duration = Duration::from_secs(7);
+const DUPLICATE_KEY_REPORT_MIN_DURATION: Duration = Duration::from_secs(7);
 
 impl Engine {
     pub(super) fn handle_peer_event(&mut self, (event, _share): Inbound) -> Result<(), RunError> {
@@ -33,7 +33,10 @@ impl Engine {
 
                 match verified.message() {
                     Message::Commit(vote) => self.parts.metrics.count_commit_vote(vote.seat),
-                    Message::Stored(batches) => self.parts.peers.withdraw(verified.from(), batches),
+                    Message::Stored(batches) => self
+                        .parts
+                        .peers
+                        .cancel_stored_batches(verified.from(), batches),
                     _ => {}
                 }
 
@@ -59,23 +62,22 @@ impl Engine {
                 let why = format!("another process at {from} is using this validator's key");
                 return Err(RunError::TwoVoices(why));
             }
-            PeerEvent::Twin(peer) => return self.handle_twin_report(peer),
+            PeerEvent::Twin(peer) => return self.handle_duplicate_key_report(peer),
         }
         Ok(())
     }
 
     /// Handles a peer's report that it is connected to another process with this validator's key. Up to F
     /// peers may lie, so this fails only when more than F keep reporting it.
-    fn handle_twin_report(&mut self, peer: PublicKey) -> Result<(), RunError> {
+    fn handle_duplicate_key_report(&mut self, peer: PublicKey) -> Result<(), RunError> {
         let now = Instant::now();
         self.twin_reports
-            .retain(|_, (_, last)| now.duration_since(*last) < TWIN_REPORT_EXPIRY);
+            .retain(|_, (_, last)| now.duration_since(*last) < DUPLICATE_KEY_REPORT_EXPIRY);
         self.twin_reports.entry(peer).or_insert((now, now)).1 = now;
 
-        let lasting = self
-            .twin_reports
-            .values()
-            .filter(|(first, last)| last.duration_since(*first) >= TWIN_REPORT_MIN_DURATION);
+        let lasting = self.twin_reports.values().filter(|(first, last)| {
+            last.duration_since(*first) >= DUPLICATE_KEY_REPORT_MIN_DURATION
+        });
         if lasting.count() > self.replica.set().faulty() {
             let why =
                 "another process with this validator's key is connected to the other validators";

@@ -9,11 +9,11 @@ use wmall_rbft::{Seat, Sequence, ViewCause};
 use wmall_runtime::metrics::{Metrics, MetricsError};
 
 /// Phase from submitting one of this validator's batches to consensus until its block is committed.
-const ORDER: &str = "order";
+const ORDER_PHASE: &str = "order";
 /// Phase from a block's commit until it is executed and durable.
-const EXECUTE: &str = "execute";
+const EXECUTE_PHASE: &str = "execute";
 /// Phase from a block's execution until a stable checkpoint covers it.
-const FINALIZE: &str = "finalize";
+const FINALIZE_PHASE: &str = "finalize";
 
 /// The engine's metrics, and the start times of the block phases in progress.
 pub(crate) struct EngineMetrics {
@@ -63,7 +63,7 @@ impl EngineMetrics {
                 "wmall_chain_phase_seconds",
                 "Time that a block spends in each phase: order, execute and finalize.",
                 "phase",
-                &[ORDER, EXECUTE, FINALIZE],
+                &[ORDER_PHASE, EXECUTE_PHASE, FINALIZE_PHASE],
             )?,
             last_view_change: None,
             committed: BTreeMap::new(),
@@ -110,14 +110,14 @@ impl EngineMetrics {
     ) {
         handed_over
             .into_iter()
-            .for_each(|at| self.observe(ORDER, at));
+            .for_each(|at| self.observe(ORDER_PHASE, at));
         self.committed.insert(block, Instant::now());
     }
 
     /// Records that a block was executed.
     pub(crate) fn record_executed(&mut self, block: Sequence) {
         if let Some(at) = self.committed.remove(&block) {
-            self.observe(EXECUTE, at);
+            self.observe(EXECUTE_PHASE, at);
             self.executed.insert(block, Instant::now());
         }
     }
@@ -126,7 +126,8 @@ impl EngineMetrics {
     pub(crate) fn record_finalized(&mut self, last: Sequence) {
         let later = self.executed.split_off(&last.next());
         let done = std::mem::replace(&mut self.executed, later);
-        done.into_values().for_each(|at| self.observe(FINALIZE, at));
+        done.into_values()
+            .for_each(|at| self.observe(FINALIZE_PHASE, at));
         // Forget the blocks that a state transfer skipped.
         self.committed = self.committed.split_off(&last.next());
     }
@@ -159,7 +160,10 @@ mod tests {
                 .with_label_values(&[phase])
                 .get_sample_count()
         };
-        assert_eq!([ORDER, EXECUTE, FINALIZE].map(count), [2, 2, 1]);
+        assert_eq!(
+            [ORDER_PHASE, EXECUTE_PHASE, FINALIZE_PHASE].map(count),
+            [2, 2, 1]
+        );
 
         metrics.record_finalized(Sequence(3));
         assert_eq!((metrics.committed.len(), metrics.executed.len()), (0, 0));

@@ -79,7 +79,7 @@ const BATCH_DELAY: Duration = Duration::from_millis(5);
 const BUSY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The channels that deliver events to the engine.
-pub(crate) struct Events {
+pub(crate) struct EventChannels {
     pub(crate) local: UnboundedReceiver<LocalEvent>,
     pub(crate) inbound: Queues<Receiver<Inbound>>,
     /// Delivers the archive's certificates above the local checkpoint, once, at start. It is closed instead if
@@ -216,17 +216,20 @@ impl Engine {
     /// Runs until shutdown is requested or a fatal error occurs.
     pub(crate) async fn run(
         mut self,
-        mut events: Events,
+        mut events: EventChannels,
         shutdown: Shutdown,
     ) -> Result<(), RunError> {
         let _frame = Frame::enter("consensus");
-        let Some(newer) = self.await_comparison(&mut events, &shutdown).await? else {
+        let Some(newer) = self
+            .await_archive_comparison(&mut events, &shutdown)
+            .await?
+        else {
             return Ok(());
         };
 
         if self.parts.ledger.fork().is_none() {
             self.start()?;
-            self.adopt_at_start(&newer);
+            self.adopt_archive_certificates(&newer);
             self.spawn_archive_follower();
         }
 
@@ -237,13 +240,13 @@ impl Engine {
                 return Ok(());
             }
 
-            self.end_adoption();
+            self.resume_voting_if_caught_up();
             while self.tasks.try_join_next().is_some() {}
             self.flush()?;
             self.publish_status();
 
             let mempool = self.parts.mempool.clone();
-            let wait = self.until_tick();
+            let wait = self.time_until_next_tick();
             let gather_from = self.next_batch_at;
             let has_ready = mempool.has_ready();
             let is_full = self.in_flight.len() >= MAX_BATCHES_IN_FLIGHT;
@@ -288,7 +291,7 @@ impl Engine {
     }
 
     /// Services timers, incoming and own batches, and followers, so that a flood of votes cannot starve them.
-    fn service_lower_priorities(&mut self, events: &mut Events) -> Result<(), RunError> {
+    fn service_lower_priorities(&mut self, events: &mut EventChannels) -> Result<(), RunError> {
         let now = self.parts.clock.now();
         if self.replica.next_deadline().is_some_and(|at| at <= now) {
             self.step(Input::Tick);
@@ -349,7 +352,7 @@ impl Engine {
                 done,
             });
             if !done {
-                log.load(&digest, held);
+                log.mark_open_and_cache(&digest, held);
             }
         }
 
@@ -374,14 +377,14 @@ impl Engine {
         pending.insert(digest, transactions, now, next)
     }
 
-    fn until_tick(&self) -> Duration {
-        const LONGEST: Duration = Duration::from_secs(1);
+    fn time_until_next_tick(&self) -> Duration {
+        const MAX_WAIT: Duration = Duration::from_secs(1);
         let now = self.parts.clock.now();
         let wait = self
             .replica
             .next_deadline()
             .map(|at| Duration::from_millis(at.0.saturating_sub(now.0)));
-        wait.unwrap_or(LONGEST).min(LONGEST)
+        wait.unwrap_or(MAX_WAIT).min(MAX_WAIT)
     }
 
     fn step(&mut self, input: Input) {
@@ -405,7 +408,7 @@ impl Engine {
             let Some(output) = self.outbox.pop() else {
                 return Ok(());
             };
-            self.perform(output)?;
+            self.perform_output(output)?;
         }
     }
 
@@ -470,7 +473,9 @@ impl Engine {
                     self.start_catch_up(*certificate, MinimumLag::Any);
                 }
             }
-            LocalEvent::Archive(ArchiveEvent::NewerCertificates(newer)) => self.adopt_late(&newer),
+            LocalEvent::Archive(ArchiveEvent::NewerCertificates(newer)) => {
+                self.adopt_late_certificates(&newer)
+            }
             LocalEvent::Synced(certificate, outcome) => {
                 self.on_catch_up_finished(*certificate, outcome)?
             }
@@ -503,7 +508,7 @@ impl Engine {
         if done {
             self.unload_done_batches(&[digest]);
         } else {
-            self.parts.batches.load(&digest, held);
+            self.parts.batches.mark_open_and_cache(&digest, held);
         }
 
         self.step(Input::BatchStored { digest, done });

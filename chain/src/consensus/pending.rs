@@ -69,7 +69,7 @@ impl PendingTransactions {
     }
 
     /// Advances a lane to nonce `next`. Returns the batches that this leaves without executable transactions.
-    pub(crate) fn advance(&mut self, lane: &Lane, next: u64) -> Vec<Digest> {
+    pub(crate) fn advance_lane(&mut self, lane: &Lane, next: u64) -> Vec<Digest> {
         if let Some(known) = self.nonces.get_mut(lane) {
             *known = next.max(*known);
         }
@@ -185,13 +185,13 @@ mod tests {
             next
         ));
 
-        assert!(pending.advance(&lane(1), 6).is_empty());
+        assert!(pending.advance_lane(&lane(1), 6).is_empty());
         assert!(
             pending.expire(Time(150)).is_empty(),
             "it is valid at that time"
         );
         assert_eq!(pending.expire(Time(151)), [one]);
-        assert_eq!(pending.advance(&lane(1), 7), [other]);
+        assert_eq!(pending.advance_lane(&lane(1), 7), [other]);
         assert!(
             pending.by_batch.is_empty()
                 && pending.by_lane.is_empty()

@@ -18,7 +18,7 @@ pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> Vec<Transaction> {
     let request = Request::Submit(transactions.iter().map(encode).collect());
     let asked = async {
-        for peer in peers.connected() {
+        for peer in peers.connected_validators() {
             match peers.ask(&peer, &request).await {
                 Ok(Response::Submitted(again)) if again.iter().all(|waits| *waits) => {
                     tracing::debug!(

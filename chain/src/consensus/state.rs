@@ -36,7 +36,7 @@ impl Engine {
         let epoch = self.parts.ledger.state().head().epoch;
         if self.parameters_epoch != epoch {
             let parameters = Reader(&*self.parts.ledger.state()).parameters()?;
-            self.bounds.change(
+            self.bounds.set_max_batches(
                 self.parts.ledger.state().head().sequence,
                 parameters.max_batches as usize,
             );
@@ -52,13 +52,13 @@ impl Engine {
         let peers = &self.parts.peers;
         let stable = Sequence(ledger.heights().stable);
         peers.rules().set_batch_limits(
-            self.bounds.accepted_count(stable),
-            self.bounds.accepted_bytes(stable),
+            self.bounds.max_accepted_batches(stable),
+            self.bounds.max_accepted_batch_bytes(stable),
         );
 
         let archive_bound = Reader(&*ledger.state()).parameters()?.archive_bound;
         self.replica
-            .set_parameters(self.bounds.proposed_count(stable), archive_bound);
+            .set_parameters(self.bounds.max_proposed_batches(stable), archive_bound);
         Ok(())
     }
 
@@ -75,14 +75,14 @@ impl Engine {
         // then be this validator's own completed rejoin, which would look like another process
         // using its key.
         if seats.epoch >= self.replica.epoch() {
-            self.check_rejoining(change.as_ref())?;
+            self.check_no_foreign_rejoin(change.as_ref())?;
         }
         Ok((state.head().time, change))
     }
 
     /// Fails if the change rejoins this validator although it still has its vote log. Another process with
     /// the same key must have requested that.
-    fn check_rejoining(&self, change: Option<&SetChange>) -> Result<(), RunError> {
+    fn check_no_foreign_rejoin(&self, change: Option<&SetChange>) -> Result<(), RunError> {
         let own = self.parts.key.public();
         if change.is_some_and(|change| change.rejoins(&own))
             && self.parts.votes.durable().amnesia.is_none()
@@ -105,7 +105,7 @@ impl Engine {
             return Ok(());
         }
 
-        self.check_rejoining(block.change.as_ref())?;
+        self.check_no_foreign_rejoin(block.change.as_ref())?;
         self.deferred_blocks.insert(block.sequence, block);
         self.report_executed_blocks();
         Ok(())
@@ -153,7 +153,7 @@ impl Engine {
         self.has_catch_up_failed = outcome.is_err();
         self.parts.syncer.status.record_progress(None);
 
-        if self.parts.ledger.restored() > certificate.vote.sequence {
+        if self.parts.ledger.restored_snapshot_height() > certificate.vote.sequence {
             return self.restart_from_fetched_state();
         }
 
@@ -177,7 +177,7 @@ impl Engine {
 
         self.apply_epoch_parameters()?;
         let (now, change) = self.read_pending_change()?;
-        if self.parts.ledger.restored() > self.replica.executed() {
+        if self.parts.ledger.restored_snapshot_height() > self.replica.executed() {
             self.forget_nonces();
         }
 

@@ -10,14 +10,14 @@ use super::event::LocalEvent;
 use super::pending::PendingTransactions;
 use super::{Engine, relay};
 use crate::execution::ExecutedBlock;
-use crate::network::MAX_SUBMITTED;
+use crate::network::MAX_SUBMIT_REQUEST_BYTES;
 
 /// Interval between checks of free space while the disk is nearly full.
 const DISK_FULL_BACKOFF: Duration = Duration::from_secs(1);
 /// After submitting a small batch, the engine waits this long for each of its earlier batches still
 /// in flight, so that the next batch grows. Every batch costs each validator a disk sync and
 /// several signatures, so a busy chain needs larger batches.
-const DELAY_PER_BATCH: Duration = Duration::from_millis(20);
+const DELAY_PER_BATCH_IN_FLIGHT: Duration = Duration::from_millis(20);
 
 impl Engine {
     /// Builds a batch from the mempool and submits it to consensus. A follower relays the transactions
@@ -47,7 +47,7 @@ impl Engine {
         let transactions = mempool.take_batch(if has_seat {
             max
         } else {
-            max.min(MAX_SUBMITTED)
+            max.min(MAX_SUBMIT_REQUEST_BYTES)
         });
 
         if transactions.is_empty() {
@@ -65,7 +65,8 @@ impl Engine {
         );
 
         if batch.payload.len() < max / 4 {
-            self.next_batch_at = Instant::now() + DELAY_PER_BATCH * self.in_flight.len() as u32;
+            self.next_batch_at =
+                Instant::now() + DELAY_PER_BATCH_IN_FLIGHT * self.in_flight.len() as u32;
         }
 
         let digest = batch.digest();
@@ -96,7 +97,7 @@ impl Engine {
 
         let mut done = self.pending.expire(time);
         for (lane, next) in &lanes {
-            done.extend(self.pending.advance(lane, *next));
+            done.extend(self.pending.advance_lane(lane, *next));
         }
 
         self.parts
@@ -112,7 +113,7 @@ impl Engine {
     /// include them, because their transactions may have executed in other batches.
     pub(super) fn unload_done_batches(&mut self, done: &[Digest]) {
         self.in_flight.retain(|batch, _| !done.contains(batch));
-        self.parts.batches.unload(done);
+        self.parts.batches.mark_closed_and_evict(done);
     }
 
     /// Resets the tracked batches and nonces after a snapshot has replaced the state, skipping the blocks in

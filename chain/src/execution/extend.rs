@@ -80,7 +80,7 @@ impl ChainExtender {
     pub(crate) fn must_flush_state(&self) -> bool {
         let state = self.ledger.state();
         state.unflushed_checkpoints() >= MAX_UNFLUSHED_CHECKPOINTS
-            || state.bytes_to_settle() >= MAX_UNFLUSHED_BYTES
+            || state.bytes_in_older_layers() >= MAX_UNFLUSHED_BYTES
     }
 
     /// Whether the next block has a checkpoint.
@@ -105,12 +105,12 @@ impl ChainExtender {
             receipts,
             block,
         } = added;
-        self.ledger.blocks.finish(appending)?;
+        self.ledger.blocks.finish_append(appending)?;
 
         self.mempool
             .record_block(block.sequence, block.time, &receipts);
         self.ledger
-            .announce(|heights| heights.executed = block.sequence.0);
+            .update_heights(|heights| heights.executed = block.sequence.0);
         Ok(block)
     }
 
@@ -243,7 +243,7 @@ impl ChainExtender {
             batches,
             receipts,
         };
-        let appending = self.ledger.blocks.begin(&stored)?;
+        let appending = self.ledger.blocks.begin_append(&stored)?;
         let StoredBlock {
             header, receipts, ..
         } = stored;

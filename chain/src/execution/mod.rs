@@ -27,7 +27,7 @@ use extend::AddedBlock;
 const MAX_UNWRITTEN_BLOCKS: usize = 4;
 
 /// A task for the executor. Tasks run in order.
-enum Task {
+enum ExecutorTask {
     /// Execute the next committed block. Its batches are loaded only when it runs, because a whole window of
     /// blocks may be queued.
     Execute(Committed),
@@ -51,7 +51,7 @@ enum Task {
 
 /// The handle of the executor thread, which ends when the last handle is dropped.
 #[derive(Clone)]
-pub(crate) struct Executor(Sender<Task>);
+pub(crate) struct Executor(Sender<ExecutorTask>);
 
 impl Executor {
     /// Starts the thread. `report` receives each executed block once it is durable, and the first error, after
@@ -62,7 +62,7 @@ impl Executor {
         report: impl Fn(Result<ExecutedBlock, RunError>) + Send + 'static,
     ) -> std::io::Result<Self> {
         let (sender, tasks) = channel();
-        let worker = Worker {
+        let worker = ExecutorThread {
             batches,
             extender,
             report: Box::new(report),
@@ -77,32 +77,34 @@ impl Executor {
 
     /// Queues the next committed block. If the thread has ended, it has already reported why.
     pub(crate) fn execute(&self, committed: Committed) {
-        let _ = self.0.send(Task::Execute(committed));
+        let _ = self.0.send(ExecutorTask::Execute(committed));
     }
 
     /// Queues a checkpoint that has become stable.
     pub(crate) fn make_stable(&self, certificate: Certificate) {
-        let _ = self.0.send(Task::Stable(certificate));
+        let _ = self.0.send(ExecutorTask::Stable(certificate));
     }
 
     /// Takes a snapshot of the stable state, and returns its height.
     pub(crate) async fn snapshot(&self) -> Result<Sequence, String> {
-        self.call(|done| Task::Snapshot { done }).await
+        self.call(|done| ExecutorTask::Snapshot { done }).await
     }
 
     /// Replaces the state with that of a verified snapshot.
     pub(crate) async fn restore(&self, snapshot: Arc<LocalSnapshot>) -> Result<(), String> {
-        self.call(|done| Task::Restore { snapshot, done }).await
+        self.call(|done| ExecutorTask::Restore { snapshot, done })
+            .await
     }
 
     /// Executes verified blocks, and waits until they and all earlier blocks are durable.
     pub(crate) async fn replay(&self, blocks: Vec<StoredBlock>) -> Result<(), String> {
-        self.call(|done| Task::Replay { blocks, done }).await
+        self.call(|done| ExecutorTask::Replay { blocks, done })
+            .await
     }
 
     async fn call<T>(
         &self,
-        task: impl FnOnce(oneshot::Sender<Result<T, String>>) -> Task,
+        task: impl FnOnce(oneshot::Sender<Result<T, String>>) -> ExecutorTask,
     ) -> Result<T, String> {
         let (done, outcome) = oneshot::channel();
         self.0
@@ -113,7 +115,7 @@ impl Executor {
 }
 
 /// The state of the executor thread.
-struct Worker {
+struct ExecutorThread {
     batches: Arc<BatchLog>,
     extender: ChainExtender,
     report: Box<dyn Fn(Result<ExecutedBlock, RunError>) + Send>,
@@ -121,8 +123,8 @@ struct Worker {
     unwritten: VecDeque<(AddedBlock, Option<Committed>)>,
 }
 
-impl Worker {
-    fn run(mut self, tasks: &Receiver<Task>) {
+impl ExecutorThread {
+    fn run(mut self, tasks: &Receiver<ExecutorTask>) {
         loop {
             let done = match self.next_task(tasks) {
                 Ok(Some(task)) => self.perform(task),
@@ -137,7 +139,10 @@ impl Worker {
 
     /// Returns the next task, or `None` if all handles are dropped. Reports durable blocks first, and all
     /// remaining blocks before it waits for a task.
-    fn next_task(&mut self, tasks: &Receiver<Task>) -> Result<Option<Task>, RunError> {
+    fn next_task(
+        &mut self,
+        tasks: &Receiver<ExecutorTask>,
+    ) -> Result<Option<ExecutorTask>, RunError> {
         loop {
             let must_wait = self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS;
             let is_written = self
@@ -150,14 +155,14 @@ impl Worker {
                 return Ok(Some(task));
             }
 
-            if !self.report_next()? {
+            if !self.report_next_block()? {
                 return Ok(tasks.recv().ok());
             }
         }
     }
 
     /// Waits until the oldest unreported block is durable, and reports it. Returns false if there is none.
-    fn report_next(&mut self) -> Result<bool, RunError> {
+    fn report_next_block(&mut self) -> Result<bool, RunError> {
         let Some((added, committed)) = self.unwritten.pop_front() else {
             return Ok(false);
         };
@@ -170,21 +175,21 @@ impl Worker {
         Ok(true)
     }
 
-    fn perform(&mut self, task: Task) -> Result<(), RunError> {
+    fn perform(&mut self, task: ExecutorTask) -> Result<(), RunError> {
         // All other tasks need every executed block to be durable first.
-        if !matches!(task, Task::Execute(_)) {
-            while self.report_next()? {}
+        if !matches!(task, ExecutorTask::Execute(_)) {
+            while self.report_next_block()? {}
         }
 
         match task {
-            Task::Execute(committed) => self.execute(committed)?,
-            Task::Stable(certificate) => {
+            ExecutorTask::Execute(committed) => self.execute(committed)?,
+            ExecutorTask::Stable(certificate) => {
                 self.extender.ledger.state_mut().make_stable(&certificate)?;
                 let stable = certificate.vote.sequence.0;
                 self.extender.recent.forget_committed(stable);
                 self.extender
                     .ledger
-                    .announce(|heights| heights.stable = heights.stable.max(stable));
+                    .update_heights(|heights| heights.stable = heights.stable.max(stable));
 
                 // Take snapshots only at multiples of the checkpoint interval, so that all
                 // validators are likely to snapshot the same height.
@@ -195,17 +200,19 @@ impl Worker {
                 }
             }
             // A send fails only if the caller has stopped waiting.
-            Task::Snapshot { done } => self.take_snapshot(move |taken| drop(done.send(taken)))?,
-            Task::Restore { snapshot, done } => {
+            ExecutorTask::Snapshot { done } => {
+                self.take_snapshot(move |taken| drop(done.send(taken)))?
+            }
+            ExecutorTask::Restore { snapshot, done } => {
                 // A failed restore is reported to the caller, and does not stop the executor.
-                let restored = restore_now(&self.extender, &snapshot);
+                let restored = restore_snapshot(&self.extender, &snapshot);
                 if restored.is_err() {
                     // Remove the partly built state, which takes disk space that the logs need.
-                    self.extender.ledger.state().tidy();
+                    self.extender.ledger.state().delete_replaced_state();
                 }
                 let _ = done.send(restored.map_err(|error| error.to_string()));
             }
-            Task::Replay { blocks, done } => {
+            ExecutorTask::Replay { blocks, done } => {
                 let replayed = self.replay(blocks);
                 // A send fails only if the caller has stopped waiting.
                 let _ = done.send(replayed.as_ref().map(|_| ()).map_err(ToString::to_string));
@@ -282,7 +289,7 @@ impl Worker {
         let taking = snapshots.take_in_background(height, move || {
             let taken = take(&ledger.snapshots, frozen, &ledger.blocks);
             // Wake the archive task, which waits for new snapshots.
-            ledger.announce(|_| {});
+            ledger.update_heights(|_| {});
             done(taken.as_ref().map(|()| height).map_err(ToString::to_string));
             taken
         });
@@ -304,20 +311,23 @@ impl Worker {
 
             let must_settle = self.extender.must_flush_state();
             while (must_settle || self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS)
-                && self.report_next()?
+                && self.report_next_block()?
             {}
             if must_settle {
-                self.extender.ledger.state_mut().settle()?;
+                self.extender
+                    .ledger
+                    .state_mut()
+                    .write_older_layers_to_database()?;
             }
         }
 
-        while self.report_next()? {}
+        while self.report_next_block()? {}
         Ok(())
     }
 }
 
 /// Replaces the state with that of a snapshot, if the snapshot is newer.
-fn restore_now(
+fn restore_snapshot(
     ChainExtender {
         ledger, mempool, ..
     }: &ChainExtender,
@@ -331,14 +341,14 @@ fn restore_now(
 
     // A snapshot of a conflicting history must not silently replace final blocks.
     let stable = Sequence(ledger.heights().stable);
-    if !snapshots.extends(snapshot, &ledger.blocks, stable)? {
+    if !snapshots.history_contains_local_block(snapshot, &ledger.blocks, stable)? {
         return Err(StateError(ledger.record_fork(stable).into()).into());
     }
 
     // A snapshot in progress reads the state that is about to be replaced.
     snapshots.interrupt();
-    let new = ledger.state().begin_new()?;
-    snapshots.build(snapshot, &new)?;
+    let new = ledger.state().begin_replacement_state()?;
+    snapshots.add_parts_to_state(snapshot, &new)?;
     FaultPoint::StateBuilt.reach();
 
     ledger
@@ -347,13 +357,13 @@ fn restore_now(
     FaultPoint::StateReplaced.reach();
 
     // If the process crashes after replacing the state, the next start performs this step.
-    snapshots.begin_log(snapshot, &ledger.blocks)?;
+    snapshots.restart_block_log_after(snapshot, &ledger.blocks)?;
     FaultPoint::LogBegun.reach();
 
-    ledger.state().tidy();
+    ledger.state().delete_replaced_state();
     ledger.record_restored(height);
     mempool.skip_blocks();
-    ledger.announce(|heights| {
+    ledger.update_heights(|heights| {
         heights.executed = height.0;
         heights.stable = height.0;
     });

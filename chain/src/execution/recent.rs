@@ -19,7 +19,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl RecentBlocks {
     /// Returns the commit certificate of a block above the stable checkpoint.
-    pub(crate) fn committed(&self, height: u64) -> Option<Committed> {
+    pub(crate) fn commit_certificate(&self, height: u64) -> Option<Committed> {
         lock(&self.committed).get(&height).cloned()
     }
 
@@ -34,7 +34,7 @@ impl RecentBlocks {
     }
 
     /// Returns how many transactions from a validator's batches were skipped since startup.
-    pub(crate) fn skipped(&self, origin: &PublicKey) -> u64 {
+    pub(crate) fn skipped_count(&self, origin: &PublicKey) -> u64 {
         lock(&self.skipped).get(origin).copied().unwrap_or(0)
     }
 

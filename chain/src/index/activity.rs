@@ -9,21 +9,21 @@ use wmall_chain_api::{
 use wmall_ledger::{AccountId, AssetId, Reader, StateError, encode};
 use wmall_rbft::Sequence;
 
-use super::feeds::{AFTER_SCHEDULED, Deltas};
-use super::store::{Index, transactions};
+use super::feeds::{AFTER_SCHEDULED_BIT, BalanceDeltas};
+use super::store::{Index, executed_transactions};
 use crate::storage::reader::BlockReader;
 
 /// Maximum number of entries that the filter examines for one page.
-const MAX_FILTERED: usize = 100_000;
+const MAX_ENTRIES_FILTERED_PER_PAGE: usize = 100_000;
 /// Maximum number of entries that are summed to compute one page's balances.
-const MAX_SUMMED: usize = 1_000_000;
+const MAX_ENTRIES_SUMMED_PER_PAGE: usize = 1_000_000;
 /// How long a request for a page of activity waits for the index to catch up with the ledger.
 /// Running balances can be computed only once it has.
-const INDEX_WAIT: Duration = Duration::from_secs(2);
+const INDEX_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-type Page = Vec<(PlaceView, Deltas)>;
+type FeedPage = Vec<(PlaceView, BalanceDeltas)>;
 
-fn matches(filter: &ActivityFilter, deltas: &Deltas) -> bool {
+fn matches(filter: &ActivityFilter, deltas: &BalanceDeltas) -> bool {
     let fits = |(asset, units): (&AssetId, &i128)| {
         filter.asset.is_none_or(|wanted| wanted == asset.0)
             && filter
@@ -33,7 +33,7 @@ fn matches(filter: &ActivityFilter, deltas: &Deltas) -> bool {
     filter.asset.is_none() && filter.direction.is_none() || deltas.iter().any(fits)
 }
 
-fn after_block(height: u64) -> PlaceView {
+fn position_after_block(height: u64) -> PlaceView {
     PlaceView {
         height: height + 1,
         index: 0,
@@ -46,15 +46,15 @@ fn state_error(error: impl ToString) -> StateError {
 
 impl Index {
     /// Returns up to `max` entries up to block `stable`, and the position before which the next page starts.
-    fn select(
+    fn select_feed_page(
         &self,
         feed: Feed,
         filter: ActivityFilter,
         stable: u64,
         max: usize,
-    ) -> Result<(Page, Option<PlaceView>), StateError> {
-        let newest = after_block(stable);
-        let mut page = Page::new();
+    ) -> Result<(FeedPage, Option<PlaceView>), StateError> {
+        let newest = position_after_block(stable);
+        let mut page = FeedPage::new();
         let mut last = filter.before.map_or(newest, |before| before.min(newest));
 
         for (examined, entry) in self.feed(feed, last).enumerate() {
@@ -62,7 +62,7 @@ impl Index {
             if rank.height < filter.from_height {
                 break;
             }
-            if page.len() == max || examined == MAX_FILTERED {
+            if page.len() == max || examined == MAX_ENTRIES_FILTERED_PER_PAGE {
                 return Ok((page, Some(last)));
             }
 
@@ -78,17 +78,21 @@ impl Index {
     fn with_balances(
         &self,
         feed: Feed,
-        page: &Page,
-        (head, mut balances): (u64, Deltas),
+        page: &FeedPage,
+        (head, mut balances): (u64, BalanceDeltas),
     ) -> Result<Vec<Vec<ChangeView>>, StateError> {
-        let mut newer = self
-            .feed(feed, after_block(head))
-            .take(if self.next() > head { MAX_SUMMED } else { 0 });
+        let mut newer =
+            self.feed(feed, position_after_block(head))
+                .take(if self.next_block() > head {
+                    MAX_ENTRIES_SUMMED_PER_PAGE
+                } else {
+                    0
+                });
 
         let mut all = Vec::new();
         for (rank, deltas) in page {
             // Walk back from the head, undoing each entry's changes, until this entry is reached.
-            let mut after = Deltas::new();
+            let mut after = BalanceDeltas::new();
             for entry in newer.by_ref() {
                 let (found, undone) = entry?;
                 if found == *rank {
@@ -128,14 +132,20 @@ impl Index {
     ) -> Result<ActivityView, StateError> {
         let ledger = reader.ledger.clone();
         let index = self.clone();
-        let mut indexed = self.changes();
+        let mut indexed = self.subscribe_to_range();
         let stable = ledger.heights().stable;
-        drop(tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > stable)).await);
+        drop(
+            tokio::time::timeout(
+                INDEX_CATCH_UP_TIMEOUT,
+                indexed.wait_for(|(_, next)| *next > stable),
+            )
+            .await,
+        );
 
         let select = move || {
-            let (page, next) = index.select(feed, filter, stable, max)?;
+            let (page, next) = index.select_feed_page(feed, filter, stable, max)?;
             let state = ledger.state();
-            let mut balances = Deltas::new();
+            let mut balances = BalanceDeltas::new();
             for asset in page.iter().flat_map(|(_, deltas)| deltas.keys()) {
                 let units = match feed {
                     Feed::Account(id) => Reader(&*state)
@@ -155,10 +165,14 @@ impl Index {
             .map_err(state_error)??;
 
         drop(
-            tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > current.0)).await,
+            tokio::time::timeout(
+                INDEX_CATCH_UP_TIMEOUT,
+                indexed.wait_for(|(_, next)| *next > current.0),
+            )
+            .await,
         );
         let ranks = Vec::from_iter(page.iter().map(|(rank, _)| *rank));
-        let first_indexed = self.first();
+        let first_indexed = self.first_block();
         let changes = reader
             .workers
             .users
@@ -174,11 +188,11 @@ impl Index {
                 .read_block(Sequence(height))
                 .await?
                 .ok_or_else(missing)?;
-            let all = transactions(&block)?;
+            let all = executed_transactions(&block)?;
 
             for at in ranks
                 .iter()
-                .map(|rank| (rank.index & !AFTER_SCHEDULED) as usize)
+                .map(|rank| (rank.index & !AFTER_SCHEDULED_BIT) as usize)
             {
                 entries.push(ActivityEntry {
                     height,

@@ -11,13 +11,13 @@ use wmall_ledger::{AccountId, AssetId, LedgerEvent, Receipt, encode, fee_pot};
 
 /// A bit in a transaction's position that sorts the transaction after its block's scheduled
 /// actions. A block executes the scheduled actions first, but lists their receipts last.
-pub(super) const AFTER_SCHEDULED: u32 = 1 << 31;
+pub(super) const AFTER_SCHEDULED_BIT: u32 = 1 << 31;
 
 /// Net changes by asset, negative for a debit.
-pub(super) type Deltas = BTreeMap<AssetId, i128>;
+pub(super) type BalanceDeltas = BTreeMap<AssetId, i128>;
 
 /// Returns the asset that an event moves into or out of POINT's basket.
-pub(crate) fn basket_move(event: &LedgerEvent) -> Option<AssetId> {
+pub(crate) fn asset_of_basket_transfer(event: &LedgerEvent) -> Option<AssetId> {
     static BASKET: std::sync::LazyLock<AccountId> =
         std::sync::LazyLock::new(wmall_chain_runtime::reserve::basket_account);
     let LedgerEvent::Transfer {
@@ -29,7 +29,7 @@ pub(crate) fn basket_move(event: &LedgerEvent) -> Option<AssetId> {
     [from, to].contains(&BASKET).then_some(asset)
 }
 
-pub(super) fn prefix(feed: Feed) -> Vec<u8> {
+pub(super) fn key_prefix(feed: Feed) -> Vec<u8> {
     match feed {
         Feed::Account(id) => [&b"M"[..], &AccountId(id.0).prefix()].concat(),
         Feed::Supply(asset) => [&b"S"[..], &asset.to_be_bytes()].concat(),
@@ -57,12 +57,12 @@ pub(super) fn entries<'a>(
 ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let feed_of = |account: AccountId| Feed::Account(account.into());
     let mut all: BTreeMap<_, _> = accounts
-        .map(|account| (prefix(feed_of(*account)), Deltas::new()))
+        .map(|account| (key_prefix(feed_of(*account)), BalanceDeltas::new()))
         .collect();
 
     for event in receipt.ledger_events() {
-        if let Some(asset) = basket_move(&event) {
-            all.entry(prefix(Feed::Supply(asset.0))).or_default();
+        if let Some(asset) = asset_of_basket_transfer(&event) {
+            all.entry(key_prefix(Feed::Supply(asset.0))).or_default();
         }
 
         let (asset, units, sides) = match event {
@@ -87,7 +87,7 @@ pub(super) fn entries<'a>(
         };
 
         for (feed, sign) in sides {
-            *all.entry(prefix(feed))
+            *all.entry(key_prefix(feed))
                 .or_default()
                 .entry(asset)
                 .or_default() += sign * i128::from(units);
@@ -96,7 +96,7 @@ pub(super) fn entries<'a>(
 
     for event in exchange::Event::of(receipt) {
         if let exchange::Event::Rate { asset, .. } = event {
-            all.entry(prefix(Feed::Rates(asset.0))).or_default();
+            all.entry(key_prefix(Feed::Rates(asset.0))).or_default();
         }
     }
 

@@ -8,7 +8,7 @@ use wmall_ledger::{StateError, encode};
 use wmall_rbft::Sequence;
 use wmall_traces::Frame;
 
-use super::store::{Index, transactions};
+use super::store::{Index, executed_transactions};
 use crate::storage::reader::BlockReader;
 
 /// Delay before retrying after an index update has failed.
@@ -21,7 +21,7 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
     loop {
         // Read the height on every pass, because restoring a snapshot skips blocks.
         let executed = heights.borrow_and_update().executed;
-        if index.next() > executed {
+        if index.next_block() > executed {
             if heights.changed().await.is_err() {
                 return;
             }
@@ -77,7 +77,7 @@ impl Index {
                 .read_block(Sequence(height))
                 .await?
                 .ok_or_else(missing)?;
-            let all = transactions(&block)?;
+            let all = executed_transactions(&block)?;
 
             for place in places {
                 let at = place.index as usize;

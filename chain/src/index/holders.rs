@@ -7,7 +7,7 @@ use super::store::Index;
 use crate::storage::ledger::Ledger;
 
 /// Maximum number of past recipients that are examined for one page.
-const MAX_EXAMINED: usize = 1000;
+const MAX_RECIPIENTS_PER_PAGE: usize = 1000;
 
 impl Index {
     pub(crate) fn holders(
@@ -16,8 +16,14 @@ impl Index {
         asset: AssetId,
         after: Option<Hex>,
     ) -> Result<HoldersView, StateError> {
-        let mut accounts = self.recipients(asset, after.map(|id| AccountId(id.0)), MAX_EXAMINED)?;
-        let next = accounts.get(MAX_EXAMINED - 1).map(|last| (*last).into());
+        let mut accounts = self.recipients(
+            asset,
+            after.map(|id| AccountId(id.0)),
+            MAX_RECIPIENTS_PER_PAGE,
+        )?;
+        let next = accounts
+            .get(MAX_RECIPIENTS_PER_PAGE - 1)
+            .map(|last| (*last).into());
         accounts.dedup_by_key(|account| account.prefix());
 
         let state = ledger.state();

@@ -32,7 +32,7 @@ pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
         let refilled = refill(&index, &blocks, lacking).await;
         if let Err(error) = &refilled {
             if !is_failing {
-                tracing::warn!(%error, first = index.first(), "cannot refill the index; retrying");
+                tracing::warn!(%error, first = index.first_block(), "cannot refill the index; retrying");
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -47,7 +47,7 @@ async fn refill(
     lacking: Range<u64>,
 ) -> Result<(), StateError> {
     let newest = Sequence(lacking.end - 1);
-    if newest < blocks.ledger.blocks.first() {
+    if newest < blocks.ledger.blocks.first_retained_height() {
         match refill_segment(index, blocks, lacking.clone()).await {
             Ok(true) => return Ok(()),
             Ok(false) => {}
@@ -56,7 +56,7 @@ async fn refill(
     }
 
     let block = blocks.read_in_background(newest).await?;
-    prepend(index, newest.0..lacking.end, block.into_iter().map(Ok)).await
+    prepend_blocks(index, newest.0..lacking.end, block.into_iter().map(Ok)).await
 }
 
 /// Indexes the missing blocks from the archived segment that contains the newest of them. Returns false if
@@ -100,7 +100,7 @@ async fn refill_segment(
         std::iter::from_fn(move || reader.next_block().map_err(|e| failed(&e)).transpose());
     let blocks =
         blocks.skip_while(move |block| block.as_ref().is_ok_and(|b| b.header.sequence.0 < first));
-    prepend(
+    prepend_blocks(
         index,
         first..lacking.end,
         blocks.map(move |block| verify(block?)),
@@ -109,7 +109,7 @@ async fn refill_segment(
     .map(|()| true)
 }
 
-async fn prepend(
+async fn prepend_blocks(
     index: &Arc<Index>,
     heights: Range<u64>,
     blocks: impl Iterator<Item = Result<StoredBlock, StateError>> + Send + 'static,

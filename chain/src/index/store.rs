@@ -25,11 +25,11 @@ use wmall_rbft::Sequence;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use self::keys::{
-    BLOCKS, RECIPIENTS, RECIPIENTS_FROM, position_from_key, position_key, recipients_key,
-    subject_key, transaction_key,
+    BLOCK_RANGE_KEY, RECIPIENTS_FROM_KEY, RECIPIENTS_PREFIX, position_from_key, position_key,
+    recipients_key, subject_key, transaction_key,
 };
 use self::migrate::migrate;
-use super::feeds::{self, AFTER_SCHEDULED, Deltas};
+use super::feeds::{self, AFTER_SCHEDULED_BIT, BalanceDeltas};
 use crate::storage::block_log::BlockLog;
 
 /// The position of a transaction's receipt in the chain, with its result code and fee.
@@ -65,7 +65,7 @@ fn index_error(error: &dyn std::fmt::Display) -> StateError {
 
 /// Returns the transactions of a block that have a receipt, in block order. The block lists the
 /// receipts of these transactions first, then the receipts of scheduled actions.
-pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, StateError> {
+pub(crate) fn executed_transactions(block: &StoredBlock) -> Result<Vec<Transaction>, StateError> {
     let mut all = Vec::new();
     for batch in &block.batches {
         all.extend(read_batch(&batch.payload).map_err(|e| index_error(&e))?);
@@ -101,10 +101,10 @@ fn recipient_entry(event: LedgerEvent) -> Option<Entry> {
 }
 
 /// Returns the index entries for a block.
-fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
+fn block_index_entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
     let height = block.header.sequence.0;
     let mut all = Vec::new();
-    let mut transactions = transactions(block)?.into_iter();
+    let mut transactions = executed_transactions(block)?.into_iter();
     for (index, receipt) in (0..).zip(&block.receipts) {
         let place = ReceiptPosition {
             height,
@@ -125,7 +125,7 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
         let rank = PlaceView {
             height,
             index: if named.is_some() {
-                index | AFTER_SCHEDULED
+                index | AFTER_SCHEDULED_BIT
             } else {
                 index
             },
@@ -158,13 +158,13 @@ impl Index {
         let store = Buffered::new(store.map_err(|e| index_error(&e))?);
         migrate(&store).map_err(|e| index_error(&e))?;
 
-        let known = store.get(BLOCKS).map_err(|e| index_error(&e))?;
+        let known = store.get(BLOCK_RANGE_KEY).map_err(|e| index_error(&e))?;
         let blocks = known
             .and_then(|bytes| decode(&bytes).ok())
             .filter(|(first, next)| first <= next);
         let blocks = blocks.unwrap_or((1, 1));
         let recipients_from = store
-            .get(RECIPIENTS_FROM)
+            .get(RECIPIENTS_FROM_KEY)
             .map_err(|e| index_error(&e))?
             .and_then(|bytes| decode(&bytes).ok());
 
@@ -178,12 +178,12 @@ impl Index {
     }
 
     /// Returns the first indexed block.
-    pub(crate) fn first(&self) -> u64 {
+    pub(crate) fn first_block(&self) -> u64 {
         self.range.borrow().0
     }
 
     /// Returns the next block to index.
-    pub(crate) fn next(&self) -> u64 {
+    pub(crate) fn next_block(&self) -> u64 {
         self.range.borrow().1
     }
 
@@ -209,7 +209,7 @@ impl Index {
         let (mut first, mut next) = *self.range.borrow();
         let oldest = (executed + 1)
             .saturating_sub(self.max_blocks)
-            .max(blocks.first().0);
+            .max(blocks.first_retained_height().0);
 
         let mut changes = Changes::new();
         if next < oldest {
@@ -226,9 +226,9 @@ impl Index {
                 .zip(expected)
                 .take_while(|(b, height)| b.header.sequence.0 == *height)
             {
-                let keys = entries(block)?.into_iter().map(|(key, _)| key);
+                let keys = block_index_entries(block)?.into_iter().map(|(key, _)| key);
                 changes.extend(
-                    keys.filter(|key| !key.starts_with(&[RECIPIENTS]))
+                    keys.filter(|key| !key.starts_with(&[RECIPIENTS_PREFIX]))
                         .map(|key| (key, None)),
                 );
                 first = block.header.sequence.0 + 1;
@@ -244,15 +244,15 @@ impl Index {
             let block = block
                 .ok_or_else(|| index_error(&format!("block {height} is not in the block log")))?;
             changes.extend(
-                entries(&block)?
+                block_index_entries(&block)?
                     .into_iter()
                     .map(|(key, value)| (key, Some(value))),
             );
         }
 
-        changes.insert(BLOCKS.to_vec(), Some(encode(&(first, end))));
+        changes.insert(BLOCK_RANGE_KEY.to_vec(), Some(encode(&(first, end))));
         changes.insert(
-            RECIPIENTS_FROM.to_vec(),
+            RECIPIENTS_FROM_KEY.to_vec(),
             Some(encode(&self.recipients_from.load(Relaxed))),
         );
 
@@ -262,14 +262,14 @@ impl Index {
         Ok(())
     }
 
-    fn first_complete(&self) -> u64 {
-        self.first().max(self.recipients_from.load(Relaxed))
+    fn first_fully_indexed_block(&self) -> u64 {
+        self.first_block().max(self.recipients_from.load(Relaxed))
     }
 
     /// Returns the blocks that the index should cover, but that precede its first completely
     /// indexed block.
     pub(crate) fn missing_blocks(&self, executed: u64) -> Range<u64> {
-        (executed + 1).saturating_sub(self.max_blocks).max(1)..self.first_complete()
+        (executed + 1).saturating_sub(self.max_blocks).max(1)..self.first_fully_indexed_block()
     }
 
     /// Indexes the consecutive blocks of `heights`, which end where [`Self::missing_blocks`] does. Readers see
@@ -281,7 +281,7 @@ impl Index {
     ) -> Result<(), StateError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let (first, next) = *self.range.borrow();
-        if heights.end != self.first_complete() {
+        if heights.end != self.first_fully_indexed_block() {
             return Ok(());
         }
 
@@ -291,7 +291,7 @@ impl Index {
                 .transpose()?
                 .filter(|block| block.header.sequence.0 == height);
             let block = block.ok_or_else(|| index_error(&format!("block {height} is missing")))?;
-            let changes = entries(&block)?
+            let changes = block_index_entries(&block)?
                 .into_iter()
                 .map(|(key, value)| (key, Some(value)));
             self.store
@@ -301,8 +301,8 @@ impl Index {
 
         let first = first.min(heights.start);
         let range = Changes::from([
-            (BLOCKS.to_vec(), Some(encode(&(first, next)))),
-            (RECIPIENTS_FROM.to_vec(), Some(encode(&heights.start))),
+            (BLOCK_RANGE_KEY.to_vec(), Some(encode(&(first, next)))),
+            (RECIPIENTS_FROM_KEY.to_vec(), Some(encode(&heights.start))),
         ]);
         self.store.apply(&range).map_err(|e| index_error(&e))?;
 
@@ -312,7 +312,7 @@ impl Index {
     }
 
     /// Returns the position of a transaction's receipt, if its block is indexed.
-    pub(crate) fn position(&self, id: &TransactionId) -> Option<ReceiptPosition> {
+    pub(crate) fn receipt_position(&self, id: &TransactionId) -> Option<ReceiptPosition> {
         let bytes = self.store.get(&transaction_key(id)).ok()??;
         decode(&bytes).ok()
     }
@@ -326,7 +326,7 @@ impl Index {
         up_to: u64,
         max: usize,
     ) -> Result<(Vec<PlaceView>, PlaceView), StateError> {
-        let up_to = up_to.min(self.next().saturating_sub(1));
+        let up_to = up_to.min(self.next_block().saturating_sub(1));
         let prefix = subject_key(subject);
 
         // The scan's start is exclusive, so use the position just before `from`.
@@ -349,7 +349,7 @@ impl Index {
             .map_err(|e| index_error(&e))?;
 
         // Check after the scan, because blocks may have been dropped during it.
-        let first = self.first();
+        let first = self.first_block();
         if from.height < first && first > 1 {
             return Err(StateError(format!(
                 "this validator's transaction index starts at block {first}"
@@ -397,15 +397,15 @@ impl Index {
         &self,
         of: Feed,
         before: PlaceView,
-    ) -> impl Iterator<Item = Result<(PlaceView, Deltas), StateError>> {
-        const STEP: usize = 128;
-        let prefix = feeds::prefix(of);
+    ) -> impl Iterator<Item = Result<(PlaceView, BalanceDeltas), StateError>> {
+        const SCAN_PAGE_SIZE: usize = 128;
+        let prefix = feeds::key_prefix(of);
         let mut after = feeds::key(&prefix, before);
         let mut page = Vec::new().into_iter();
 
         let entries = std::iter::from_fn(move || {
             if page.len() == 0 {
-                match self.store.scan(&prefix, Some(&after), STEP) {
+                match self.store.scan(&prefix, Some(&after), SCAN_PAGE_SIZE) {
                     Ok(found) => page = found.into_iter(),
                     Err(error) => return Some(Err(index_error(&error))),
                 }
@@ -429,12 +429,12 @@ impl Index {
         entries.take_while(|entry| {
             !entry
                 .as_ref()
-                .is_ok_and(|(rank, _)| rank.height < self.first())
+                .is_ok_and(|(rank, _)| rank.height < self.first_block())
         })
     }
 
     /// Returns a receiver that wakes when the indexed range changes.
-    pub(crate) fn changes(&self) -> watch::Receiver<(u64, u64)> {
+    pub(crate) fn subscribe_to_range(&self) -> watch::Receiver<(u64, u64)> {
         self.range.subscribe()
     }
 
@@ -556,8 +556,8 @@ mod tests {
 
         assert_eq!(
             (
-                index.first(),
-                index.next(),
+                index.first_block(),
+                index.next_block(),
                 index.store.scan(b"a", None, 1).unwrap().len()
             ),
             (1, 10, 0)
@@ -603,8 +603,11 @@ mod tests {
             found
         };
 
-        all.iter()
-            .for_each(|block| blocks.finish(blocks.begin(block).unwrap()).unwrap());
+        all.iter().for_each(|block| {
+            blocks
+                .finish_append(blocks.begin_append(block).unwrap())
+                .unwrap()
+        });
         let account = Subject::Account(Hex::from(keys[1].account()));
         let even: Vec<u64> = (201..=290).filter(|h| h % 2 == 0).collect();
         let mine: Vec<u64> = (201..=290).filter(|h| h % 3 == 1).collect();
@@ -624,11 +627,11 @@ mod tests {
 
             assert_eq!(
                 index
-                    .position(&all[250].receipts[0].id)
+                    .receipt_position(&all[250].receipts[0].id)
                     .map(|place| place.height),
                 Some(251)
             );
-            assert_eq!(index.position(&all[150].receipts[0].id), None);
+            assert_eq!(index.receipt_position(&all[150].receipts[0].id), None);
 
             // Each block has an id, an account, a feed and a topic entry. Two more keys hold the ranges.
             assert_eq!(
@@ -642,7 +645,10 @@ mod tests {
             index
                 .prepend(291..301, all[290..].iter().cloned().map(Ok))
                 .unwrap();
-            assert_eq!((index.missing_blocks(300), index.first()), (201..291, 201));
+            assert_eq!(
+                (index.missing_blocks(300), index.first_block()),
+                (201..291, 201)
+            );
         }
 
         // Simulate a snapshot restore while the index lags: the log starts far beyond the height that the

@@ -8,11 +8,11 @@ use wmall_ledger::{
 };
 
 use super::Mempool;
-use super::pool::{PoolRejection, Source};
-use super::reservations::claims;
+use super::pool::{PoolRejection, TransactionSource};
+use super::reservations::balance_claims_of;
 use super::tracker::DropReason;
 use crate::index::ReceiptPosition;
-use crate::signatures::{TransactionWithId, check_each};
+use crate::signatures::{TransactionWithId, decode_and_verify_transactions};
 use crate::storage::view::NextRules;
 
 /// Free disk space in bytes below which transactions are rejected. It covers the next segment of each log, so
@@ -58,7 +58,7 @@ impl Mempool {
     pub(crate) fn submit<B: AsRef<[u8]>>(
         &self,
         transactions: &[B],
-        source: &Source,
+        source: &TransactionSource,
     ) -> Vec<Submitted> {
         self.submit_from(transactions, std::iter::repeat(source))
     }
@@ -67,7 +67,7 @@ impl Mempool {
     pub(crate) fn submit_from<'a, B: AsRef<[u8]>>(
         &self,
         transactions: &[B],
-        sources: impl IntoIterator<Item = &'a Source>,
+        sources: impl IntoIterator<Item = &'a TransactionSource>,
     ) -> Vec<Submitted> {
         let unavailable =
             |why| vec![refused(None, RefusalCode::Unavailable, why); transactions.len()];
@@ -85,7 +85,7 @@ impl Mempool {
             return unavailable("the validator cannot read its state");
         };
 
-        let checked = check_each(&self.ledger.chain, transactions).into_iter();
+        let checked = decode_and_verify_transactions(&self.ledger.chain, transactions).into_iter();
         checked
             .zip(sources)
             .map(|(checked, source)| self.admit(checked, source, &parameters.fees))
@@ -97,7 +97,7 @@ impl Mempool {
     fn admit(
         &self,
         checked: Result<TransactionWithId, Rejected>,
-        source: &Source,
+        source: &TransactionSource,
         fees: &FeeRule,
     ) -> Submitted {
         let (transaction, id) = match checked {
@@ -107,7 +107,7 @@ impl Mempool {
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
 
         // A known transaction is a retry by a client that missed the response.
-        match self.find(&id) {
+        match self.find_transaction(&id) {
             None => {}
             Some((_, Some(_))) => return accepted(id.into()),
             Some(_)
@@ -120,7 +120,10 @@ impl Mempool {
                 self.tracker().drop_pending(&id, DropReason::Replaced)
             }
             Some(_) => {
-                if !self.consensus.has_seat() && !self.pool().has(&lane, transaction.unsigned.nonce)
+                if !self.consensus.has_seat()
+                    && !self
+                        .pool()
+                        .has_waiting_transaction(&lane, transaction.unsigned.nonce)
                 {
                     // The transaction was relayed to a validator, which may have lost it. Relay it
                     // again.
@@ -163,7 +166,7 @@ impl Mempool {
         &self,
         transaction: Transaction,
         id: TransactionId,
-        source: &Source,
+        source: &TransactionSource,
         fees: &FeeRule,
     ) -> Submitted {
         let hex_id = Some(Hex::from(id));
@@ -196,7 +199,7 @@ impl Mempool {
                     Err((RefusalCode::CannotPay, why.to_string()))
                 }
                 Some(why) => Err((RefusalCode::NotAllowed, why.to_string())),
-                None => Ok(claims(state, fees, &transaction)?),
+                None => Ok(balance_claims_of(state, fees, &transaction)?),
             })
         });
         let claims = match checked {
@@ -249,7 +252,7 @@ impl Mempool {
 
     /// Returns a transaction's status and, if it is in a block, its position. Returns `None` if it is
     /// unknown.
-    pub(crate) fn find(
+    pub(crate) fn find_transaction(
         &self,
         id: &TransactionId,
     ) -> Option<(TransactionView, Option<ReceiptPosition>)> {
@@ -257,7 +260,7 @@ impl Mempool {
             let tracker = self.tracker();
             (tracker.position(id), tracker.pending_stage(id))
         };
-        let place = place.or_else(|| self.index.as_ref()?.position(id));
+        let place = place.or_else(|| self.index.as_ref()?.receipt_position(id));
         let stage = match place {
             Some(place) if place.height <= self.ledger.heights().stable => Stage::Final,
             Some(_) => Stage::Ordered,
@@ -297,14 +300,19 @@ mod tests {
         for _ in 0..2 {
             assert_eq!(
                 mempool
-                    .admit_new(transaction.clone(), id, &Source::default(), &FeeRule::FREE)
+                    .admit_new(
+                        transaction.clone(),
+                        id,
+                        &TransactionSource::default(),
+                        &FeeRule::FREE
+                    )
                     .refused,
                 None
             );
         }
 
         assert_eq!(
-            mempool.find(&id).map(|(view, _)| view.stage),
+            mempool.find_transaction(&id).map(|(view, _)| view.stage),
             Some(Stage::Pending)
         );
         assert_eq!(mempool.pool().len(), 1);

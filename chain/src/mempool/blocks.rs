@@ -12,7 +12,7 @@ use crate::storage::ledger::Lane;
 use crate::storage::view::NextRules;
 
 /// Time after which a relayed transaction is relayed again, if it is still pending.
-const RELAY_RETRY: Duration = Duration::from_secs(5);
+const RELAY_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// A transaction that a block skipped. It had no effect and did not use its nonce.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Mempool {
 
     /// Records that a snapshot has replaced the state, so that the receipts of some blocks are unknown.
     pub(crate) fn skip_blocks(&self) {
-        self.tracker().skip_blocks();
+        self.tracker().record_snapshot_installed();
     }
 
     /// Removes the transactions whose nonces a block has used, and requeues this validator's
@@ -79,10 +79,10 @@ impl Mempool {
         let free: Vec<(Lane, u64, u64)> = own_skipped.iter().filter_map(free).collect();
 
         let mut pool = self.pool();
-        pool.resume_proofs();
+        pool.resume_deferred_lanes();
         lanes
             .iter()
-            .for_each(|(lane, next)| pool.advance(lane, *next));
+            .for_each(|(lane, next)| pool.advance_lane(lane, *next));
         free.iter()
             .for_each(|(lane, nonce, next)| pool.rewind_lane(lane, *nonce, *next));
         for SkippedTransaction { transaction, .. } in own_skipped
@@ -167,7 +167,7 @@ impl Mempool {
     /// Requeues the relayed transactions that no block has included in time, and drops those that cannot execute
     /// any more.
     pub(crate) fn retry_relayed(&self) {
-        let overdue = self.tracker().take_overdue(RELAY_RETRY);
+        let overdue = self.tracker().take_overdue_relayed(RELAY_RETRY_DELAY);
         if overdue.is_empty() {
             return;
         }
@@ -193,6 +193,6 @@ impl Mempool {
         let used: Vec<(Lane, u64)> = lanes.into_iter().filter_map(next).collect();
         let mut pool = self.pool();
         used.iter()
-            .for_each(|(lane, next)| pool.advance(lane, *next));
+            .for_each(|(lane, next)| pool.advance_lane(lane, *next));
     }
 }

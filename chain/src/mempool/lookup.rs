@@ -6,7 +6,7 @@ use wmall_ledger::{StateError, TransactionId};
 use super::Mempool;
 use super::tracker::DropReason;
 
-fn view(state: TransactionState, valid_until_ms: Option<u64>) -> LookupView {
+fn lookup_view(state: TransactionState, valid_until_ms: Option<u64>) -> LookupView {
     LookupView {
         state,
         reason: None,
@@ -17,7 +17,7 @@ fn view(state: TransactionState, valid_until_ms: Option<u64>) -> LookupView {
 impl Mempool {
     /// Returns the state of a transaction. May read batches from disk.
     pub(crate) fn lookup(&self, id: &TransactionId) -> Result<LookupView, StateError> {
-        let pending = self.tracker().pending(id);
+        let pending = self.tracker().pending_lane_nonce_and_expiry(id);
         if let Some((lane, nonce, _)) = pending
             && self.is_replaced(&lane, nonce, id)?
         {
@@ -29,16 +29,16 @@ impl Mempool {
         let (pending, dropped, is_executed) = {
             let tracker = self.tracker();
             (
-                tracker.pending(id),
-                tracker.dropped(id),
+                tracker.pending_lane_nonce_and_expiry(id),
+                tracker.drop_reason_and_expiry(id),
                 tracker.is_executed(id),
             )
         };
-        match self.find(id).map(|(found, _)| found.stage) {
-            Some(Stage::Final) => return Ok(view(TransactionState::Final, None)),
-            Some(Stage::Ordered) => return Ok(view(TransactionState::Ordered, None)),
+        match self.find_transaction(id).map(|(found, _)| found.stage) {
+            Some(Stage::Final) => return Ok(lookup_view(TransactionState::Final, None)),
+            Some(Stage::Ordered) => return Ok(lookup_view(TransactionState::Ordered, None)),
             _ if pending.is_some() || is_executed => {
-                return Ok(view(
+                return Ok(lookup_view(
                     TransactionState::Pending,
                     pending.map(|(.., until)| until),
                 ));
@@ -47,10 +47,12 @@ impl Mempool {
         }
 
         Ok(match dropped {
-            Some((DropReason::Expired, until)) => view(TransactionState::Expired, Some(until)),
+            Some((DropReason::Expired, until)) => {
+                lookup_view(TransactionState::Expired, Some(until))
+            }
             Some((why, until)) => LookupView {
                 reason: Some(why.to_string()),
-                ..view(TransactionState::Dropped, Some(until))
+                ..lookup_view(TransactionState::Dropped, Some(until))
             },
             None => self.lookup_in_batches(id)?,
         })
@@ -59,8 +61,8 @@ impl Mempool {
     /// Looks for the transaction in the stored batches of all validators. These can still execute even if the
     /// validator that created them has restarted or failed.
     fn lookup_in_batches(&self, id: &TransactionId) -> Result<LookupView, StateError> {
-        let Some(unsigned) = self.batches.find_open(id) else {
-            return Ok(view(TransactionState::Unknown, None));
+        let Some(unsigned) = self.batches.find_transaction_in_open_batches(id) else {
+            return Ok(lookup_view(TransactionState::Unknown, None));
         };
 
         let time = self.ledger.state().head().time;
@@ -73,6 +75,6 @@ impl Mempool {
             false if unsigned.valid_until_ms < time.0 => TransactionState::Expired,
             false => TransactionState::Pending,
         };
-        Ok(view(state, Some(unsigned.valid_until_ms)))
+        Ok(lookup_view(state, Some(unsigned.valid_until_ms)))
     }
 }

@@ -25,15 +25,15 @@ use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
 use pool::Pool;
-use tracker::Tracker;
+use tracker::TransactionTracker;
 
 pub(crate) use self::admission::RESERVED_DISK_BYTES;
 pub(crate) use self::blocks::SkippedTransaction;
-pub(crate) use self::pool::Source;
+pub(crate) use self::pool::TransactionSource;
 
 pub(crate) struct Mempool {
     pool: Mutex<Pool>,
-    tracker: Mutex<Tracker>,
+    tracker: Mutex<TransactionTracker>,
     /// Notified when the pool has transactions for a batch.
     ready: Notify,
     /// Notified when admitted transactions have become durable in a batch.
@@ -74,7 +74,7 @@ impl Mempool {
         self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn tracker(&self) -> MutexGuard<'_, Tracker> {
+    fn tracker(&self) -> MutexGuard<'_, TransactionTracker> {
         self.tracker.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -85,7 +85,7 @@ impl Mempool {
 
     /// Returns the number of waiting transactions and the capacity.
     pub(crate) fn usage(&self) -> (u64, u64) {
-        self.pool().usage()
+        self.pool().count_and_capacity()
     }
 
     /// Whether any waiting transaction is ready for a batch. Those after a missing nonce are not ready.
@@ -104,7 +104,7 @@ impl Mempool {
     }
 
     /// Completes when the next batch of this validator is durable.
-    pub(crate) fn next_stored(&self) -> Notified<'_> {
+    pub(crate) fn wait_for_stored_batch(&self) -> Notified<'_> {
         self.stored.notified()
     }
 
@@ -112,7 +112,7 @@ impl Mempool {
     pub(crate) fn take_batch(&self, max_bytes: usize) -> Vec<Transaction> {
         let now = self.ledger.state().head().time;
         let mut pool = self.pool();
-        let transactions = pool.take(max_bytes, now);
+        let transactions = pool.take_for_batch(max_bytes, now);
         if pool.has_ready() {
             self.wake();
         }
@@ -131,7 +131,7 @@ impl Mempool {
     pub(crate) fn record_relayed(&self, transactions: &[Transaction]) {
         let mut pool = self.pool();
         for Transaction { unsigned, .. } in transactions {
-            pool.hand_over(&(unsigned.sender, unsigned.lane), unsigned.nonce);
+            pool.forget_relayed_nonce(&(unsigned.sender, unsigned.lane), unsigned.nonce);
         }
         drop(pool);
 
@@ -143,7 +143,7 @@ impl Mempool {
 
     /// Adds a system transaction of this validator, without the checks of admission.
     pub(crate) fn add_duty(&self, transaction: Transaction, next_nonce: u64) {
-        self.pool().add_duty(transaction, next_nonce);
+        self.pool().add_system_transaction(transaction, next_nonce);
         self.wake();
     }
 

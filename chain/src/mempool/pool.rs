@@ -19,7 +19,7 @@ use crate::storage::ledger::Lane;
 /// Who submitted a transaction: the name of an access token, or one shared name for all followers. `None` for
 /// local clients, which have no quota.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Source(pub(crate) Option<Arc<str>>);
+pub(crate) struct TransactionSource(pub(crate) Option<Arc<str>>);
 
 /// Maximum number of nonces per lane that the pool accepts, counted from the lane's next nonce in the state.
 pub(crate) const MAX_NONCES_AHEAD: u64 = 64;
@@ -29,14 +29,14 @@ const MAX_POOL_BYTES: usize = 64 << 20;
 /// Once the transactions taken for batches since the last block reach this proof weight, further
 /// ones with proof weight wait for the next block. A block verifies only a limited weight of
 /// proofs, so without this limit every block would skip the same excess transactions.
-const PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
+const MAX_BATCHED_PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
 
 /// Returns the cost of executing a transaction body, in units of proof weight.
 ///
 /// A block has one budget for verifying proofs and another for the computation ("work") that
 /// transactions declare. Declared work is added as the proof weight that would use the same
 /// fraction of its budget.
-fn weight_of(body: &wmall_ledger::Body) -> u32 {
+fn proof_and_work_weight(body: &wmall_ledger::Body) -> u32 {
     let work =
         Modules.declared_work(body) * u64::from(BLOCK_PROOF_WEIGHT) / wmall_ledger::BLOCK_WORK;
     Modules.proof_weight(body) + work as u32
@@ -71,17 +71,17 @@ pub(crate) enum PoolRejection {
 
 /// A waiting transaction, with its encoded size and its source.
 #[derive(Debug)]
-struct Entry {
+struct WaitingTransaction {
     transaction: Transaction,
     bytes: usize,
-    source: Source,
+    source: TransactionSource,
 }
 
 /// The waiting transactions and the nonce counters of one lane.
 #[derive(Debug, Default)]
 struct LaneQueue {
     /// Waiting transactions by nonce.
-    transactions: BTreeMap<u64, Entry>,
+    transactions: BTreeMap<u64, WaitingTransaction>,
     /// Nonce of the next transaction to take for a batch.
     next: u64,
     /// Next nonce of the lane in the state.
@@ -102,7 +102,7 @@ pub(crate) struct Pool {
     count: usize,
     bytes: usize,
     /// Number and total bytes of the waiting transactions from each source.
-    sources: BTreeMap<Source, (usize, usize)>,
+    sources: BTreeMap<TransactionSource, (usize, usize)>,
     lanes: BTreeMap<Lane, LaneQueue>,
     /// Lanes that have a transaction ready for a batch. Each lane appears at most once.
     queue: VecDeque<Lane>,
@@ -114,7 +114,7 @@ pub(crate) struct Pool {
     /// Total proof weight of the transactions taken for batches since the last block.
     proof_weight: u32,
     /// Lanes that wait for the next block, because their next transaction has proof weight and
-    /// `PROOF_WEIGHT_PER_BLOCK` is used up. Their `queued` flag stays set, although they are not in
+    /// `MAX_BATCHED_PROOF_WEIGHT_PER_BLOCK` is used up. Their `queued` flag stays set, although they are not in
     /// `queue`.
     deferred: Vec<Lane>,
 }
@@ -142,7 +142,7 @@ impl Pool {
     }
 
     /// Returns the number of waiting transactions and the capacity.
-    pub(crate) fn usage(&self) -> (u64, u64) {
+    pub(crate) fn count_and_capacity(&self) -> (u64, u64) {
         (self.count as u64, self.capacity as u64)
     }
 
@@ -153,7 +153,7 @@ impl Pool {
 
     /// Inserts an entry into its lane and updates the totals. Replaces any entry with the same
     /// nonce.
-    fn insert_entry(&mut self, lane: Lane, entry: Entry) {
+    fn insert_entry(&mut self, lane: Lane, entry: WaitingTransaction) {
         self.count += 1;
         self.bytes += entry.bytes;
         let (count, bytes) = self.sources.entry(entry.source.clone()).or_default();
@@ -170,7 +170,7 @@ impl Pool {
     }
 
     /// Updates the totals after an entry was removed from its lane.
-    fn subtract_from_totals(&mut self, entry: &Entry) {
+    fn subtract_from_totals(&mut self, entry: &WaitingTransaction) {
         self.count -= 1;
         self.bytes -= entry.bytes;
         if let Some((count, bytes)) = self.sources.get_mut(&entry.source) {
@@ -188,7 +188,7 @@ impl Pool {
         &mut self,
         transaction: Transaction,
         next: u64,
-        source: &Source,
+        source: &TransactionSource,
     ) -> Result<Vec<TransactionId>, PoolRejection> {
         let unsigned = &transaction.unsigned;
         let lane = (unsigned.sender, unsigned.lane);
@@ -226,7 +226,7 @@ impl Pool {
             // There is still no space, so undo the evictions.
             for (lane, entry) in dropped {
                 self.insert_entry(lane, entry);
-                self.enqueue(lane);
+                self.update_lane_readiness(lane);
             }
             return Err(PoolRejection::Full);
         }
@@ -236,13 +236,13 @@ impl Pool {
         waiting.executed = waiting.executed.max(next);
         self.insert_entry(
             lane,
-            Entry {
+            WaitingTransaction {
                 transaction,
                 bytes,
                 source: source.clone(),
             },
         );
-        self.enqueue(lane);
+        self.update_lane_readiness(lane);
 
         Ok(dropped
             .iter()
@@ -252,8 +252,10 @@ impl Pool {
 
     /// Adds a system transaction of this validator, even if the pool is full. Does nothing if a transaction
     /// with the same nonce is already pending.
-    pub(crate) fn add_duty(&mut self, transaction: Transaction, next: u64) {
-        if self.add(transaction.clone(), next, &Source::default()) == Err(PoolRejection::Full) {
+    pub(crate) fn add_system_transaction(&mut self, transaction: Transaction, next: u64) {
+        if self.add(transaction.clone(), next, &TransactionSource::default())
+            == Err(PoolRejection::Full)
+        {
             self.put_back(transaction);
         }
     }
@@ -274,22 +276,22 @@ impl Pool {
             .and_then(|waiting| waiting.transactions.remove(&nonce))
         {
             self.subtract_from_totals(&entry);
-            self.enqueue(*lane);
+            self.update_lane_readiness(*lane);
         }
     }
 
     /// Evicts the last transaction of a lane that has a nonce gap, if there is such a lane.
-    fn evict_from_gapped_lane(&mut self) -> Option<(Lane, Entry)> {
+    fn evict_from_gapped_lane(&mut self) -> Option<(Lane, WaitingTransaction)> {
         let lane = *self.gapped.first()?;
         let (_, entry) = self.lanes.get_mut(&lane)?.transactions.pop_last()?;
         self.subtract_from_totals(&entry);
-        self.enqueue(lane);
+        self.update_lane_readiness(lane);
         Some((lane, entry))
     }
 
     /// Adds a lane to `queue` if it has a ready transaction, or to `gapped` if it has a nonce gap. Must be
     /// called after every change to a lane.
-    fn enqueue(&mut self, lane: Lane) {
+    fn update_lane_readiness(&mut self, lane: Lane) {
         self.gapped.remove(&lane);
         let Some(waiting) = self.lanes.get_mut(&lane) else {
             return;
@@ -313,7 +315,7 @@ impl Pool {
         let unsigned = &transaction.unsigned;
         let lane = (unsigned.sender, unsigned.lane);
         let nonce = unsigned.nonce;
-        if self.has(&lane, nonce) {
+        if self.has_waiting_transaction(&lane, nonce) {
             // The sender has already submitted a replacement.
             return;
         }
@@ -331,13 +333,13 @@ impl Pool {
         let bytes = encode(&transaction).len();
         self.insert_entry(
             lane,
-            Entry {
+            WaitingTransaction {
                 transaction,
                 bytes,
-                source: Source::default(),
+                source: TransactionSource::default(),
             },
         );
-        self.enqueue(lane);
+        self.update_lane_readiness(lane);
     }
 
     /// Rewinds a lane to `next`, its next nonce in the state, after a block skipped the transaction with
@@ -347,30 +349,30 @@ impl Pool {
         waiting.in_flight.remove(&nonce);
         waiting.next = next;
         waiting.executed = next;
-        self.enqueue(*lane);
+        self.update_lane_readiness(*lane);
     }
 
     /// Stops counting a relayed transaction as in flight. The validator that receives it does not report its
     /// outcome.
-    pub(crate) fn hand_over(&mut self, lane: &Lane, nonce: u64) {
+    pub(crate) fn forget_relayed_nonce(&mut self, lane: &Lane, nonce: u64) {
         if self
             .lanes
             .get_mut(lane)
             .is_some_and(|waiting| waiting.in_flight.remove(&nonce))
         {
-            self.enqueue(*lane);
+            self.update_lane_readiness(*lane);
         }
     }
 
     /// Whether a transaction with this lane and nonce is waiting in the pool.
-    pub(crate) fn has(&self, lane: &Lane, nonce: u64) -> bool {
+    pub(crate) fn has_waiting_transaction(&self, lane: &Lane, nonce: u64) -> bool {
         self.lanes
             .get(lane)
             .is_some_and(|waiting| waiting.transactions.contains_key(&nonce))
     }
 
     /// Advances a lane to `next`, its next nonce in the state, and drops the transactions with lower nonces.
-    pub(crate) fn advance(&mut self, lane: &Lane, next: u64) {
+    pub(crate) fn advance_lane(&mut self, lane: &Lane, next: u64) {
         let Some(waiting) = self.lanes.get_mut(lane) else {
             return;
         };
@@ -389,7 +391,7 @@ impl Pool {
             }
         }
 
-        self.enqueue(*lane);
+        self.update_lane_readiness(*lane);
         stale
             .values()
             .for_each(|entry| self.subtract_from_totals(entry));
@@ -403,7 +405,7 @@ impl Pool {
     }
 
     /// Removes and returns ready transactions, lane by lane, until the batch reaches `max_bytes`.
-    pub(crate) fn take(&mut self, max_bytes: usize, now: Time) -> Vec<Transaction> {
+    pub(crate) fn take_for_batch(&mut self, max_bytes: usize, now: Time) -> Vec<Transaction> {
         // The payload has an 8-byte count, and an 8-byte length before each transaction.
         let mut taken = Vec::new();
         let mut bytes = 8;
@@ -430,8 +432,8 @@ impl Pool {
                     break;
                 }
 
-                let weight = weight_of(&entry.transaction.unsigned.body);
-                if weight > 0 && self.proof_weight >= PROOF_WEIGHT_PER_BLOCK {
+                let weight = proof_and_work_weight(&entry.transaction.unsigned.body);
+                if weight > 0 && self.proof_weight >= MAX_BATCHED_PROOF_WEIGHT_PER_BLOCK {
                     waiting.transactions.insert(waiting.next, entry);
                     waiting.queued = true;
                     if removed.is_empty() {
@@ -467,7 +469,7 @@ impl Pool {
                 }
             }
             if !is_full {
-                self.enqueue(lane);
+                self.update_lane_readiness(lane);
             }
         }
 
@@ -476,7 +478,7 @@ impl Pool {
     }
 
     /// Resets the proof weight and requeues the deferred lanes.
-    pub(crate) fn resume_proofs(&mut self) {
+    pub(crate) fn resume_deferred_lanes(&mut self) {
         self.proof_weight = 0;
         self.queue.extend(self.deferred.drain(..));
     }
@@ -486,12 +488,13 @@ impl Pool {
     /// the last call.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<TransactionId> {
         // If the last batch was lost, there may be no next block to resume the deferred lanes.
-        self.resume_proofs();
+        self.resume_deferred_lanes();
 
         let mut expired = Vec::new();
         self.lanes.retain(|_, waiting| {
-            let is_expired =
-                |_: &u64, entry: &mut Entry| entry.transaction.unsigned.valid_until_ms < now.0;
+            let is_expired = |_: &u64, entry: &mut WaitingTransaction| {
+                entry.transaction.unsigned.valid_until_ms < now.0
+            };
             expired.extend(
                 waiting
                     .transactions
@@ -512,7 +515,9 @@ impl Pool {
 
         self.gapped.retain(|lane| self.lanes.contains_key(lane));
         let lanes: Vec<Lane> = self.lanes.keys().copied().collect();
-        lanes.into_iter().for_each(|lane| self.enqueue(lane));
+        lanes
+            .into_iter()
+            .for_each(|lane| self.update_lane_readiness(lane));
 
         let mut gone = std::mem::take(&mut self.discarded);
         gone.extend(expired.iter().map(|entry| entry.transaction.unsigned.id()));

@@ -11,7 +11,7 @@ use wmall_ledger::{AccountId, FeeRule, Reader, State, StateError, Transaction, e
 
 /// The amount of the fee asset that one transaction can take from one account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Claim {
+pub(crate) struct BalanceClaim {
     account: AccountId,
     units: u64,
     /// The account's balance when the transaction arrived.
@@ -32,11 +32,11 @@ pub(crate) struct Overdrawn {
 
 /// Returns the amounts to reserve for a transaction. Assumes that a block would not skip the
 /// transaction if nothing else were pending.
-pub(crate) fn claims(
+pub(crate) fn balance_claims_of(
     state: &dyn State,
     rule: &FeeRule,
     transaction: &Transaction,
-) -> Result<Vec<Claim>, StateError> {
+) -> Result<Vec<BalanceClaim>, StateError> {
     let unsigned = &transaction.unsigned;
     if (rule.base, rule.per_byte, rule.per_leaf) == (0, 0, 0) {
         return Ok(Vec::new());
@@ -46,7 +46,7 @@ pub(crate) fn claims(
         let balance = Reader(state)
             .holding(&account, rule.asset)?
             .map_or(0, |held| held.balance);
-        Ok::<_, StateError>(Claim {
+        Ok::<_, StateError>(BalanceClaim {
             account,
             units,
             balance,
@@ -72,7 +72,7 @@ pub(crate) fn claims(
     Ok(match outgoing {
         0 => vec![fee],
         _ if fee.account == unsigned.sender => {
-            vec![Claim {
+            vec![BalanceClaim {
                 units: fee.units.saturating_add(outgoing),
                 ..fee
             }]
@@ -91,8 +91,8 @@ impl Reservations {
     ///
     /// An account's first claim always succeeds: a single transfer that exceeds the balance still pays its
     /// fee, and fails with a receipt.
-    pub(crate) fn reserve(&mut self, claims: &[Claim]) -> Result<(), Overdrawn> {
-        for &Claim {
+    pub(crate) fn reserve(&mut self, claims: &[BalanceClaim]) -> Result<(), Overdrawn> {
+        for &BalanceClaim {
             account,
             units,
             balance,
@@ -115,7 +115,7 @@ impl Reservations {
     }
 
     /// Releases claims that were reserved.
-    pub(crate) fn release(&mut self, claims: &[Claim]) {
+    pub(crate) fn release(&mut self, claims: &[BalanceClaim]) {
         for claim in claims {
             let left = self
                 .0
@@ -133,8 +133,8 @@ impl Reservations {
 mod tests {
     use super::*;
 
-    fn claim(account: u8, units: u64) -> Claim {
-        Claim {
+    fn claim(account: u8, units: u64) -> BalanceClaim {
+        BalanceClaim {
             account: AccountId([account; 32]),
             units,
             balance: 100,

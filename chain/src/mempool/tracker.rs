@@ -8,7 +8,7 @@ use wmall_chain_api::Stage;
 use wmall_ledger::{Receipt, Skipped, Transaction, TransactionId, Unsigned};
 use wmall_rbft::Time;
 
-use super::reservations::{Claim, Overdrawn, Reservations};
+use super::reservations::{BalanceClaim, Overdrawn, Reservations};
 use crate::index::ReceiptPosition;
 use crate::storage::ledger::Lane;
 
@@ -49,7 +49,7 @@ struct PendingTransaction {
     valid_until_ms: u64,
     lane: Lane,
     nonce: u64,
-    claims: Vec<Claim>,
+    claims: Vec<BalanceClaim>,
     /// Whether this node has installed a snapshot since it admitted the transaction. If so, the
     /// transaction may have executed in a block that this node never saw.
     has_missed_blocks: bool,
@@ -60,7 +60,7 @@ struct PendingTransaction {
 
 /// The status of pending, recently executed and recently dropped transactions.
 #[derive(Debug, Default)]
-pub(crate) struct Tracker {
+pub(crate) struct TransactionTracker {
     pending: HashMap<TransactionId, PendingTransaction>,
     /// The transactions in `pending`, ordered by expiry time.
     by_expiry: BTreeSet<(u64, TransactionId)>,
@@ -78,7 +78,7 @@ pub(crate) struct Tracker {
     writing: VecDeque<(u64, Vec<TransactionId>)>,
 }
 
-impl Tracker {
+impl TransactionTracker {
     /// Records that a transaction is in one of this validator's batches on disk.
     pub(crate) fn record_stored(&mut self, transaction: &Unsigned, id: TransactionId) {
         if !self.pending.contains_key(&id) && !self.is_executed(&id) {
@@ -89,7 +89,12 @@ impl Tracker {
             .and_modify(|waiting| waiting.stage = Stage::Stored);
     }
 
-    fn insert_pending(&mut self, id: TransactionId, transaction: &Unsigned, claims: Vec<Claim>) {
+    fn insert_pending(
+        &mut self,
+        id: TransactionId,
+        transaction: &Unsigned,
+        claims: Vec<BalanceClaim>,
+    ) {
         let &Unsigned {
             sender,
             lane,
@@ -123,7 +128,7 @@ impl Tracker {
         &mut self,
         transaction: &Unsigned,
         id: &TransactionId,
-        claims: Vec<Claim>,
+        claims: Vec<BalanceClaim>,
     ) -> Result<bool, Overdrawn> {
         if self.pending.contains_key(id) {
             return Ok(false);
@@ -152,7 +157,7 @@ impl Tracker {
     }
 
     /// Returns the transactions that are still pending `delay` after they were relayed.
-    pub(crate) fn take_overdue(&mut self, delay: Duration) -> Vec<Transaction> {
+    pub(crate) fn take_overdue_relayed(&mut self, delay: Duration) -> Vec<Transaction> {
         let overdue = self.pending.values_mut().filter_map(|waiting| {
             waiting
                 .relayed
@@ -224,19 +229,22 @@ impl Tracker {
     }
 
     /// Records that a snapshot replaced the state, so that pending transactions may have executed unseen.
-    pub(crate) fn skip_blocks(&mut self) {
+    pub(crate) fn record_snapshot_installed(&mut self) {
         self.pending
             .values_mut()
             .for_each(|waiting| waiting.has_missed_blocks = true);
     }
 
     /// Returns the reason and the expiry time of a dropped transaction.
-    pub(crate) fn dropped(&self, id: &TransactionId) -> Option<(DropReason, u64)> {
+    pub(crate) fn drop_reason_and_expiry(&self, id: &TransactionId) -> Option<(DropReason, u64)> {
         self.dropped.get(id).copied()
     }
 
     /// Returns the lane, nonce and expiry time of a pending transaction.
-    pub(crate) fn pending(&self, id: &TransactionId) -> Option<(Lane, u64, u64)> {
+    pub(crate) fn pending_lane_nonce_and_expiry(
+        &self,
+        id: &TransactionId,
+    ) -> Option<(Lane, u64, u64)> {
         self.pending
             .get(id)
             .map(|waiting| (waiting.lane, waiting.nonce, waiting.valid_until_ms))

@@ -16,7 +16,7 @@ use wmall_tasks::SpawnBoxed;
 
 use super::hello::LocalIdentity;
 use super::socket::Socket;
-use super::wire::{Class, Request, ask, write_frame};
+use super::wire::{Request, StreamClass, ask, write_frame};
 
 /// Attacks `victims` as the first-epoch validator with this key, until the future is dropped.
 pub async fn attack(
@@ -159,12 +159,12 @@ async fn attack_one(
             continue;
         }
 
-        let open = async |class: Class| {
+        let open = async |class: StreamClass| {
             let mut stream = connection.open_uni().await.ok()?;
             stream.write_all(&[class as u8]).await.ok()?;
             Some(stream)
         };
-        let Some(mut stream) = open(Class::Votes).await else {
+        let Some(mut stream) = open(StreamClass::Votes).await else {
             continue;
         };
         for vote in &votes {
@@ -185,7 +185,7 @@ async fn attack_one(
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
             3 => {
-                let Some(mut stream) = open(Class::Batches).await else {
+                let Some(mut stream) = open(StreamClass::Batches).await else {
                     continue;
                 };
                 for nonce in 0..200 {

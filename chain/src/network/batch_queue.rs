@@ -11,14 +11,14 @@ use wmall_rbft::Digest;
 /// Maximum number of batches tracked, whether queued or sent. A full queue drops new ones; consensus
 /// retransmits them.
 const MAX_TRACKED_BATCHES: usize = 4096;
-/// How long a sent batch counts as in flight. The time starts at `FIRST_HOLD` and doubles with each
-/// retransmission, up to `LONGEST_HOLD`.
-const FIRST_HOLD: Duration = Duration::from_secs(1);
-const LONGEST_HOLD: Duration = Duration::from_secs(16);
+/// How long a sent batch counts as in flight. The time starts at `INITIAL_RETRANSMIT_DELAY` and doubles with each
+/// retransmission, up to `MAX_RETRANSMIT_DELAY`.
+const INITIAL_RETRANSMIT_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRANSMIT_DELAY: Duration = Duration::from_secs(16);
 
 /// A batch that the peer has not reported as stored.
 #[derive(Debug, Clone, Copy)]
-struct Entry {
+struct BatchSendState {
     /// Time until which the batch counts as in flight. `None` while it is queued.
     held_until: Option<Instant>,
     /// How long the batch will count as in flight after it is next sent.
@@ -29,7 +29,7 @@ struct Entry {
 #[derive(Debug, Default)]
 pub(super) struct BatchQueue {
     waiting: VecDeque<Digest>,
-    known: HashMap<Digest, Entry>,
+    known: HashMap<Digest, BatchSendState>,
 }
 
 impl BatchQueue {
@@ -39,7 +39,7 @@ impl BatchQueue {
             Some(entry) if entry.held_until.is_none_or(|until| now < until) => return false,
             Some(entry) => entry.hold,
             None if self.waiting.len() >= MAX_TRACKED_BATCHES => return false,
-            None => FIRST_HOLD,
+            None => INITIAL_RETRANSMIT_DELAY,
         };
 
         if self.known.len() >= MAX_TRACKED_BATCHES {
@@ -47,7 +47,7 @@ impl BatchQueue {
         }
         self.known.insert(
             digest,
-            Entry {
+            BatchSendState {
                 held_until: None,
                 hold,
             },
@@ -60,16 +60,16 @@ impl BatchQueue {
     pub(super) fn pop(&mut self, now: Instant) -> Option<Digest> {
         let digest = self.waiting.pop_front()?;
         if let Some(entry) = self.known.get_mut(&digest) {
-            *entry = Entry {
+            *entry = BatchSendState {
                 held_until: Some(now + entry.hold),
-                hold: LONGEST_HOLD.min(2 * entry.hold),
+                hold: MAX_RETRANSMIT_DELAY.min(2 * entry.hold),
             };
         }
         Some(digest)
     }
 
     /// Removes the batches that the peer has reported as stored.
-    pub(super) fn withdraw(&mut self, stored: &[Digest]) {
+    pub(super) fn remove_stored_by_peer(&mut self, stored: &[Digest]) {
         let removed = stored.iter().filter_map(|digest| self.known.remove(digest));
         if removed.filter(|entry| entry.held_until.is_none()).count() > 0 {
             self.waiting
@@ -119,7 +119,7 @@ mod tests {
         assert!((0..4).all(|n| queue.push(digest(n), now)));
         assert_eq!(queue.pop(now), Some(digest(0)));
 
-        queue.withdraw(&[0, 2, 9].map(digest));
+        queue.remove_stored_by_peer(&[0, 2, 9].map(digest));
         assert!(
             queue.push(digest(0), now),
             "it may have dropped the batch since"

@@ -12,15 +12,15 @@ const MIN_WINDOW: u32 = 256 << 10;
 
 /// Returns how many bytes of one stream may be in transit. The same limit applies to messages that
 /// have been read and wait for the engine.
-pub(super) fn window(peers: usize) -> u32 {
+pub(super) fn stream_window_bytes(peers: usize) -> u32 {
     u32::try_from(TOTAL_WINDOW_BYTES / peers.max(1))
         .unwrap_or(MAX_WINDOW)
         .clamp(MIN_WINDOW, MAX_WINDOW)
 }
 
 /// Returns how many bytes of votes may be queued for one peer. A single message may exceed this.
-pub(super) fn vote_queue(peers: usize) -> usize {
-    12 * window(peers) as usize
+pub(super) fn max_vote_queue_bytes(peers: usize) -> usize {
+    12 * stream_window_bytes(peers) as usize
 }
 
 #[cfg(test)]
@@ -30,8 +30,10 @@ mod tests {
     #[test]
     fn total_buffer_size_does_not_grow_with_peers() {
         for peers in 3..=20 {
-            assert!(peers * window(peers) as usize <= 3 * window(3) as usize);
-            assert!(peers * vote_queue(peers) <= 3 * vote_queue(3));
+            assert!(
+                peers * stream_window_bytes(peers) as usize <= 3 * stream_window_bytes(3) as usize
+            );
+            assert!(peers * max_vote_queue_bytes(peers) <= 3 * max_vote_queue_bytes(3));
         }
     }
 }

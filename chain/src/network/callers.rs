@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use wmall_rbft::PublicKey;
 
 use super::hello::Peer;
-use super::wire::{REFUSED, TWIN};
+use super::wire::{CLOSE_CODE_DUPLICATE_KEY, CLOSE_CODE_REFUSED};
 use crate::workers::WorkerShare;
 
 /// Maximum number of connected followers.
@@ -49,8 +49,10 @@ impl Callers {
         self.0.retain(|_, caller| connections(caller) > 0);
 
         match self.0.get(&key) {
-            Some(known) if known.process != process => return Err(TWIN),
-            Some(known) if connections(known) >= MAX_CONNECTIONS_PER_PEER => return Err(REFUSED),
+            Some(known) if known.process != process => return Err(CLOSE_CODE_DUPLICATE_KEY),
+            Some(known) if connections(known) >= MAX_CONNECTIONS_PER_PEER => {
+                return Err(CLOSE_CODE_REFUSED);
+            }
             Some(known) => return Ok(known.clone()),
             None if is_exempt(&key) => {}
             None => self.make_room(source, is_exempt)?,
@@ -88,7 +90,7 @@ impl Callers {
         // address. Otherwise two addresses would keep evicting each other.
         let (key, _) = max
             .filter(|(_, at)| slots_of(*at) > slots_of(source) + 1)
-            .ok_or(REFUSED)?;
+            .ok_or(CLOSE_CODE_REFUSED)?;
 
         self.0
             .remove(key)
@@ -132,7 +134,7 @@ mod tests {
             (MAX_FOLLOWERS / 2, MAX_FOLLOWERS / 2)
         );
 
-        assert_eq!(admit(&mut callers, 80, 1).err(), Some(REFUSED));
+        assert_eq!(admit(&mut callers, 80, 1).err(), Some(CLOSE_CODE_REFUSED));
         assert!(admit(&mut callers, VALIDATOR, 1).is_ok());
 
         drop(second);
@@ -150,7 +152,7 @@ mod tests {
             .collect();
         assert_eq!(
             (all.len(), admit(&mut callers, VALIDATOR, 2).err()),
-            (MAX_CONNECTIONS_PER_PEER, Some(TWIN))
+            (MAX_CONNECTIONS_PER_PEER, Some(CLOSE_CODE_DUPLICATE_KEY))
         );
 
         drop(all);

@@ -48,7 +48,7 @@ impl FollowerLimits {
     }
 
     /// Builds a response that needs signature verification, within the concurrency limit.
-    pub(super) async fn check(
+    pub(super) async fn run_with_submit_permit(
         &self,
         response: impl Future<Output = Option<Vec<u8>>>,
     ) -> Option<Vec<u8>> {
@@ -58,7 +58,7 @@ impl FollowerLimits {
 
     /// Builds a large response when the queue and the rate limit allow. Returns `None` if the request gets no
     /// place in the queue within `limit`.
-    pub(super) async fn pace(
+    pub(super) async fn run_rate_limited_read(
         &self,
         source: IpAddr,
         limit: Duration,
@@ -89,7 +89,11 @@ mod tests {
             tokio::spawn(async move {
                 let response = async { answered.send(host).ok().map(|()| vec![0; 1 << 20]) };
                 follower_limits
-                    .pace([10, 0, 0, host].into(), Duration::from_secs(60), response)
+                    .run_rate_limited_read(
+                        [10, 0, 0, host].into(),
+                        Duration::from_secs(60),
+                        response,
+                    )
                     .await
             });
         }

@@ -29,7 +29,7 @@ pub(crate) struct Followers {
 impl Followers {
     /// Creates the policy, and registers it for live updates through SIGHUP and `wmall node set`.
     /// A channel admits only listed followers, whatever `open` says.
-    pub(crate) fn live(
+    pub(crate) fn with_live_updates(
         config: &FollowersConfig,
         has_rpc_tokens: bool,
         is_channel: bool,
@@ -87,7 +87,7 @@ impl Followers {
 
 /// Returns the keys of the election candidates and of the next epoch's validators. The ledger
 /// limits their number.
-pub(super) fn contenders(handles: &NetworkHandles) -> Vec<PublicKey> {
+pub(super) fn candidate_and_next_validator_keys(handles: &NetworkHandles) -> Vec<PublicKey> {
     let state = handles.ledger.view();
     let state = Reader(&state);
 
@@ -135,7 +135,7 @@ fn is_validator(key: &PublicKey, handles: &NetworkHandles, is_channel: bool) -> 
         .filter(|set| set.seat_of(key).is_some())
         .is_some_and(|set| {
             let end = state
-                .end_of(set.epoch())
+                .encoded_epoch_end_checkpoint(set.epoch())
                 .ok()
                 .flatten()
                 .and_then(|bytes| wmall_ledger::decode(&bytes).ok());
@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn unlisted_peer_never_relays_past_rpc_tokens() {
         let chain = Chain::new(4);
-        let handles = chain.parts_of(0).network();
+        let handles = chain.parts_of(0).network_handles();
         let validator = chain.genesis.validators[1].key;
         let access = |open, has_rpc_tokens| {
             let config = Mutex::new(FollowersConfig {

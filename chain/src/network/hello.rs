@@ -44,13 +44,17 @@ pub(crate) struct Hello {
 /// Which end signs a `Hello`. It is bound into the signature, so that neither end can reflect the other's
 /// message.
 #[derive(Debug, Clone, Copy)]
-enum End {
+enum HandshakeRole {
     Dialer = 1,
     Acceptor = 2,
 }
 
 /// Returns the digest that one end signs. It binds the `Hello` to this TLS session.
-fn signing_digest(connection: &Connection, end: End, hello: &Hello) -> Result<[u8; 32], String> {
+fn signing_digest(
+    connection: &Connection,
+    end: HandshakeRole,
+    hello: &Hello,
+) -> Result<[u8; 32], String> {
     let mut derived = [0u8; 32];
     let exported = connection.export_keying_material(
         &mut derived,
@@ -70,7 +74,7 @@ impl LocalIdentity {
     async fn send_hello(
         &self,
         connection: &Connection,
-        end: End,
+        end: HandshakeRole,
         stream: &mut SendStream,
     ) -> Result<(), String> {
         let chain = self.chain.0.0;
@@ -95,7 +99,7 @@ impl LocalIdentity {
     async fn receive_hello(
         &self,
         connection: &Connection,
-        end: End,
+        end: HandshakeRole,
         stream: &mut RecvStream,
     ) -> Result<Peer, String> {
         let bytes = read_frame(stream, MAX_HELLO_BYTES)
@@ -124,8 +128,9 @@ impl LocalIdentity {
     pub(super) async fn dial(&self, connection: &Connection) -> Result<Peer, String> {
         let handshake = async {
             let (mut send, mut receive) = connection.open_bi().await.map_err(|e| e.to_string())?;
-            self.send_hello(connection, End::Dialer, &mut send).await?;
-            self.receive_hello(connection, End::Acceptor, &mut receive)
+            self.send_hello(connection, HandshakeRole::Dialer, &mut send)
+                .await?;
+            self.receive_hello(connection, HandshakeRole::Acceptor, &mut receive)
                 .await
         };
 
@@ -140,9 +145,9 @@ impl LocalIdentity {
             let (mut send, mut receive) =
                 connection.accept_bi().await.map_err(|e| e.to_string())?;
             let peer = self
-                .receive_hello(connection, End::Dialer, &mut receive)
+                .receive_hello(connection, HandshakeRole::Dialer, &mut receive)
                 .await?;
-            self.send_hello(connection, End::Acceptor, &mut send)
+            self.send_hello(connection, HandshakeRole::Acceptor, &mut send)
                 .await?;
             Ok(peer)
         };

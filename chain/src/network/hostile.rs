@@ -63,7 +63,7 @@ async fn dialling_oneself_is_not_a_duplicate_key() {
     let peers = Peers::bind(
         raw.listen,
         key,
-        chain.parts_of(0).network(),
+        chain.parts_of(0).network_handles(),
         to_engine,
         Arc::default(),
     )

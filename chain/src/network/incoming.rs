@@ -12,19 +12,19 @@ use wmall_tasks::SpawnBoxed;
 use wmall_transport::source;
 
 use super::followers::Access;
-use super::followers::contenders;
+use super::followers::candidate_and_next_validator_keys;
 use super::hello::Peer;
 use super::inbox::PeerEvent;
-use super::link::FOLLOWER_QUEUE_BYTES;
+use super::link::MAX_FOLLOWER_QUEUE_BYTES;
 use super::vote_queue::MAX_SMALL_MESSAGE;
-use super::wire::{Class, FrameError, NOT_ALLOWED, read_message};
+use super::wire::{CLOSE_CODE_NOT_ALLOWED, FrameError, StreamClass, read_message};
 use super::{NetworkHandles, PeerLink, Peers, lock};
-use crate::signatures::check_each;
+use crate::signatures::decode_and_verify_transactions;
 use crate::workers::WorkerShare;
 
 /// Delay before each message from a follower is handled. Its messages are requests, which cost more to serve
 /// than to send.
-const FOLLOWER_PAUSE: Duration = Duration::from_millis(20);
+const FOLLOWER_MESSAGE_DELAY: Duration = Duration::from_millis(20);
 /// Maximum size in bytes of a message that is verified inline. Its few signatures cost less than a hand-off
 /// to a worker thread.
 const MAX_INLINE_CHECK_BYTES: usize = 256;
@@ -53,12 +53,13 @@ impl Peers {
 
         if self.followers.access(&key, &self.handles) == Access::None {
             tracing::warn!(key = %Hex(key), "rejected a peer that is neither a validator nor in `followers.allow`");
-            return connection.close(NOT_ALLOWED, b"");
+            return connection.close(CLOSE_CODE_NOT_ALLOWED, b"");
         }
 
         let from = source(connection.remote_address().ip());
-        let contenders = contenders(&self.handles);
-        let is_exempt = |key: &PublicKey| self.has_seat(key) || contenders.contains(key);
+        let contenders = candidate_and_next_validator_keys(&self.handles);
+        let is_exempt =
+            |key: &PublicKey| self.is_validator_in_known_epoch(key) || contenders.contains(key);
         let admitted = lock(&self.callers).admit(peer, from, is_exempt);
         let caller = match admitted {
             Ok(caller) => caller,
@@ -66,9 +67,9 @@ impl Peers {
         };
 
         // A follower is not dialled, so messages to it are sent on this connection.
-        let is_member = self.is_member(&key);
+        let is_member = self.is_dialled_validator(&key);
         let follower_link = (!is_member).then(|| {
-            let link = Arc::new(self.new_link(key, FOLLOWER_QUEUE_BYTES));
+            let link = Arc::new(self.new_link(key, MAX_FOLLOWER_QUEUE_BYTES));
             let peer_link = PeerLink {
                 link: link.clone(),
                 addresses: None,
@@ -95,9 +96,9 @@ impl Peers {
             () = answering => {}
             () = self.read_streams(connection, key, &caller.share) => {}
             // The peer's role has changed. It reconnects and is served in its new role.
-            () = self.membership_change(&key, is_member) => {}
+            () = self.wait_for_membership_change(&key, is_member) => {}
             () = caller.evicted.cancelled() => {}
-            () = self.loss_of_access(&key) => connection.close(NOT_ALLOWED, b""),
+            () = self.wait_for_loss_of_access(&key) => connection.close(CLOSE_CODE_NOT_ALLOWED, b""),
         }
 
         if let Some(link) = follower_link {
@@ -112,7 +113,7 @@ impl Peers {
     }
 
     /// Returns once a peer is no longer a validator or an allowed follower.
-    async fn loss_of_access(&self, key: &PublicKey) {
+    async fn wait_for_loss_of_access(&self, key: &PublicKey) {
         while self.followers.access(key, &self.handles) != Access::None {
             tokio::time::sleep(ACCESS_CHECK_INTERVAL).await;
         }
@@ -172,7 +173,7 @@ impl Peers {
         if stream.read_exact(&mut class).await.is_err() {
             return Ok(());
         }
-        let class = Class::from_byte(class[0]).ok_or("unknown stream class")?;
+        let class = StreamClass::from_byte(class[0]).ok_or("unknown stream class")?;
 
         // Limit the bytes from this stream that wait for the engine. A single message may exceed the limit.
         let window = self.socket.window() as usize;
@@ -180,19 +181,22 @@ impl Peers {
         let room = Arc::new(Semaphore::new(window));
 
         loop {
-            let bytes = match read_message(&mut stream, class, self.has_seat(&from)).await {
-                Ok(bytes) => bytes,
-                Err(FrameError::Ended) => return Ok(()),
-                Err(error) => return Err(error.to_string()),
-            };
+            let bytes =
+                match read_message(&mut stream, class, self.is_validator_in_known_epoch(&from))
+                    .await
+                {
+                    Ok(bytes) => bytes,
+                    Err(FrameError::Ended) => return Ok(()),
+                    Err(error) => return Err(error.to_string()),
+                };
 
             let queue = match class {
-                _ if !self.has_seat(&from) => {
-                    tokio::time::sleep(FOLLOWER_PAUSE).await;
+                _ if !self.is_validator_in_known_epoch(&from) => {
+                    tokio::time::sleep(FOLLOWER_MESSAGE_DELAY).await;
                     &self.to_engine.followers
                 }
-                Class::Votes => &self.to_engine.votes,
-                Class::Batches => &self.to_engine.batches,
+                StreamClass::Votes => &self.to_engine.votes,
+                StreamClass::Batches => &self.to_engine.batches,
             };
 
             let length = u32::try_from(bytes.len().min(window)).unwrap_or(u32::MAX);
@@ -202,7 +206,10 @@ impl Peers {
                 .await
                 .map_err(|e| e.to_string())?;
 
-            let event = match self.check_on_worker(from, class, &share, bytes).await {
+            let event = match self
+                .verify_message_on_worker(from, class, &share, bytes)
+                .await
+            {
                 Ok(event) => event,
                 Err(why) => {
                     rejected += 1;
@@ -223,12 +230,12 @@ impl Peers {
     /// Verifies a message on the worker pool for its kind, or inline if the message is very small.
     ///
     /// A stream waits for the result before it reads on, so it has at most one message in the
-    /// pools. `share` also limits a peer to one large `Class::Votes` message at a time, across all
+    /// pools. `share` also limits a peer to one large `StreamClass::Votes` message at a time, across all
     /// its streams.
-    async fn check_on_worker(
+    async fn verify_message_on_worker(
         &self,
         from: PublicKey,
-        class: Class,
+        class: StreamClass,
         share: &WorkerShare,
         bytes: Vec<u8>,
     ) -> Result<PeerEvent, String> {
@@ -239,10 +246,12 @@ impl Peers {
 
         let checked = match class {
             _ if length <= MAX_INLINE_CHECK_BYTES => return work(),
-            _ if !self.has_seat(&from) => share.scope(workers.followers.run(work)).await,
-            Class::Batches => workers.batches.run(work).await,
-            Class::Votes if length <= MAX_SMALL_MESSAGE => workers.votes.run(work).await,
-            Class::Votes => share.scope(workers.views.run(work)).await,
+            _ if !self.is_validator_in_known_epoch(&from) => {
+                share.scope(workers.followers.run(work)).await
+            }
+            StreamClass::Batches => workers.batches.run(work).await,
+            StreamClass::Votes if length <= MAX_SMALL_MESSAGE => workers.votes.run(work).await,
+            StreamClass::Votes => share.scope(workers.views.run(work)).await,
         };
         checked.map_err(|e| e.to_string())?
     }
@@ -253,13 +262,13 @@ impl Peers {
 fn verify_message(
     handles: &NetworkHandles,
     from: PublicKey,
-    class: Class,
+    class: StreamClass,
     bytes: &[u8],
 ) -> Result<PeerEvent, String> {
     let message = Message::decode(bytes).map_err(|e| e.to_string())?;
     // Reject a message on the wrong stream. A batch sent on the vote stream would get the priority
     // of votes, and would bypass the limit on batches being written to disk.
-    if matches!(message, Message::Batch(_)) != (class == Class::Batches) {
+    if matches!(message, Message::Batch(_)) != (class == StreamClass::Batches) {
         return Err("the message was sent on a stream of another class".into());
     }
 
@@ -292,8 +301,11 @@ fn verify_message(
         // before.
         if !handles.batches.has(&digest) {
             let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
-            let checked = Result::from_iter(check_each(&handles.ledger.chain, &transactions))
-                .map_err(|e| e.to_string())?;
+            let checked = Result::from_iter(decode_and_verify_transactions(
+                &handles.ledger.chain,
+                &transactions,
+            ))
+            .map_err(|e| e.to_string())?;
             handles
                 .batches
                 .decoded
@@ -324,7 +336,7 @@ mod tests {
     #[test]
     fn batch_with_one_bad_transaction_is_rejected() {
         let chain = Chain::new(4);
-        let handles = chain.parts_of(0).network();
+        let handles = chain.parts_of(0).network_handles();
         let id = chain.genesis.id();
         let peer = KeyFile::load(&chain.configs[1].raw.key).unwrap();
         let user = KeyFile::generate().unwrap();
@@ -338,9 +350,9 @@ mod tests {
             let batch = Batch::sign(&id, peer.public(), payload, &peer.signer());
             let bytes = Message::Batch(batch).encode();
             let among_votes =
-                verify_message(&handles, peer.public(), Class::Votes, &bytes).map(drop);
+                verify_message(&handles, peer.public(), StreamClass::Votes, &bytes).map(drop);
             assert!(among_votes.unwrap_err().contains("another class"));
-            verify_message(&handles, peer.public(), Class::Batches, &bytes).map(drop)
+            verify_message(&handles, peer.public(), StreamClass::Batches, &bytes).map(drop)
         };
 
         let good: Vec<Transaction> = (0..3).map(sign).collect();

@@ -16,13 +16,13 @@ use wmall_traces::Frame;
 use super::batch_queue::BatchQueue;
 use super::hello::LocalIdentity;
 use super::socket::Socket;
-use super::vote_queue::{Outgoing, VoteQueue};
-use super::wire::{Class, NOT_ALLOWED, TWIN, write_frame};
+use super::vote_queue::{OutgoingMessage, VoteQueue};
+use super::wire::{CLOSE_CODE_DUPLICATE_KEY, CLOSE_CODE_NOT_ALLOWED, StreamClass, write_frame};
 use crate::storage::batch_log::BatchLog;
 use crate::workers::Workers;
 
 /// Maximum bytes of messages queued for a follower, which could send requests and never read the responses.
-pub(super) const FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
+pub(super) const MAX_FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
 /// Initial and maximum backoff between attempts to connect to a peer.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
@@ -36,8 +36,8 @@ pub(super) struct Link {
     workers: Arc<Workers>,
     votes: Mutex<VoteQueue>,
     batches: Mutex<BatchQueue>,
-    /// Notified when a message is queued, indexed by `Class`.
-    added: [Notify; Class::ALL.len()],
+    /// Notified when a message is queued, indexed by `StreamClass`.
+    added: [Notify; StreamClass::ALL.len()],
     /// The current connection, which requests also use.
     connection: watch::Sender<Option<Connection>>,
     /// Notified when the peer rejects this process because another one with the same key is connected.
@@ -77,21 +77,21 @@ impl Link {
     }
 
     /// Queues a message other than a batch. Delivery is best effort.
-    pub(super) fn push(&self, message: Outgoing) {
+    pub(super) fn push(&self, message: OutgoingMessage) {
         self.votes().push(message, Instant::now());
-        self.added[Class::Votes as usize].notify_one();
+        self.added[StreamClass::Votes as usize].notify_one();
     }
 
     /// Queues a stored batch. Returns false if it is already queued or in flight, or if the queue is full.
     pub(super) fn push_batch(&self, digest: Digest) -> bool {
         let is_added = self.batches().push(digest, Instant::now());
-        self.added[Class::Batches as usize].notify_one();
+        self.added[StreamClass::Batches as usize].notify_one();
         is_added
     }
 
     /// Removes the batches that the peer has reported as stored from the queue.
-    pub(super) fn withdraw(&self, stored: &[Digest]) {
-        self.batches().withdraw(stored);
+    pub(super) fn cancel_stored_batches(&self, stored: &[Digest]) {
+        self.batches().remove_stored_by_peer(stored);
     }
 
     /// Returns the current connection, if any.
@@ -100,7 +100,7 @@ impl Link {
     }
 
     /// Subscribes to changes of the current connection.
-    pub(super) fn connections(&self) -> watch::Receiver<Option<Connection>> {
+    pub(super) fn watch_connection(&self) -> watch::Receiver<Option<Connection>> {
         self.connection.subscribe()
     }
 
@@ -137,17 +137,17 @@ impl Link {
         }
     }
 
-    /// Reports why the peer closed the connection, if it rejected this node. For `TWIN` (another
-    /// process with this node's key is connected), notifies `refused_as_twin`. For `NOT_ALLOWED`,
+    /// Reports why the peer closed the connection, if it rejected this node. For `CLOSE_CODE_DUPLICATE_KEY` (another
+    /// process with this node's key is connected), notifies `refused_as_twin`. For `CLOSE_CODE_NOT_ALLOWED`,
     /// logs a warning.
     fn report_rejection(&self, connection: &Connection) {
         let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason() else {
             return;
         };
 
-        if closed.error_code == TWIN {
+        if closed.error_code == CLOSE_CODE_DUPLICATE_KEY {
             self.refused_as_twin.notify_one();
-        } else if closed.error_code == NOT_ALLOWED {
+        } else if closed.error_code == CLOSE_CODE_NOT_ALLOWED {
             let validator = wmall_chain_api::Hex(self.key);
             tracing::warn!(name: "a_validator_rejects_this_node_its_operator_must_add_this_node_s_key_to_followers_allow", %validator, "a validator rejected this node; a follower needs its key in that validator's \
                  `followers.allow`, and a validator needs a seat");
@@ -206,7 +206,8 @@ impl Link {
         self.votes().forget_sent();
         self.batches().forget_sent();
 
-        let [votes, batches] = Class::ALL.map(|class| self.drain(class, connection));
+        let [votes, batches] =
+            StreamClass::ALL.map(|class| self.send_queued_messages(class, connection));
         tokio::select! {
             () = votes => {}
             () = batches => {}
@@ -217,7 +218,7 @@ impl Link {
     }
 
     /// Opens the stream of one class and writes its queued messages until the stream fails.
-    async fn drain(&self, class: Class, connection: &Connection) {
+    async fn send_queued_messages(&self, class: StreamClass, connection: &Connection) {
         let Ok(mut stream) = connection.open_uni().await else {
             return;
         };
@@ -230,8 +231,8 @@ impl Link {
 
         loop {
             let next = match class {
-                Class::Votes => self.votes().pop(Instant::now()),
-                Class::Batches => self.next_batch().await,
+                StreamClass::Votes => self.votes().pop(Instant::now()),
+                StreamClass::Batches => self.next_batch().await,
             };
             let Some(message) = next else {
                 self.added[class as usize].notified().await;

@@ -9,22 +9,25 @@ use super::lock;
 use super::wire::Response;
 
 /// The kinds of response that each lying validator has already corrupted, by data directory.
-static LIARS: Mutex<BTreeMap<PathBuf, BTreeSet<&str>>> = Mutex::new(BTreeMap::new());
+static CORRUPTED_KINDS_BY_DATA_DIR: Mutex<BTreeMap<PathBuf, BTreeSet<&str>>> =
+    Mutex::new(BTreeMap::new());
 
 /// Makes the validator with this data directory corrupt its next response of each kind.
 pub fn begin_lying(directory: &Path) {
-    lock(&LIARS).insert(directory.to_path_buf(), BTreeSet::new());
+    lock(&CORRUPTED_KINDS_BY_DATA_DIR).insert(directory.to_path_buf(), BTreeSet::new());
 }
 
 /// Stops the corruption, and returns the kinds of response that were corrupted.
 #[cfg(test)]
 pub(crate) fn end_lying(directory: &Path) -> BTreeSet<&'static str> {
-    lock(&LIARS).remove(directory).unwrap()
+    lock(&CORRUPTED_KINDS_BY_DATA_DIR)
+        .remove(directory)
+        .unwrap()
 }
 
 /// Corrupts a response if the validator is set to lie and has not corrupted one of this kind yet.
 pub(super) fn corrupt_response(directory: &Path, mut response: Response) -> Response {
-    let mut liars = lock(&LIARS);
+    let mut liars = lock(&CORRUPTED_KINDS_BY_DATA_DIR);
     let Some(corrupted) = liars.get_mut(directory) else {
         return response;
     };

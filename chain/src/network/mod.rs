@@ -42,7 +42,7 @@ use wmall_rbft::{Digest, PublicKey, To};
 use wmall_transport::progress;
 use wmall_transport::{Room, admit};
 
-use crate::mempool::Source;
+use crate::mempool::TransactionSource;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
 use crate::workers::{WorkerShare, Workers};
@@ -51,15 +51,15 @@ use follower_limits::FollowerLimits;
 use hello::LocalIdentity;
 use link::Link;
 use socket::Socket;
-use wire::{REFUSED, ask};
+use wire::{CLOSE_CODE_REFUSED, ask};
 
 pub(crate) use self::followers::Followers;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use self::hello::Hello;
 pub(crate) use self::inbox::{Inbound, PeerEvent, Queues, queues};
 pub(crate) use self::rules::MessageRules;
-pub(crate) use self::vote_queue::Outgoing;
-pub(crate) use self::wire::{MAX_SUBMITTED, Request, Response};
+pub(crate) use self::vote_queue::OutgoingMessage;
+pub(crate) use self::wire::{MAX_SUBMIT_REQUEST_BYTES, Request, Response};
 
 /// Limits on incoming connections that have not completed the handshake, in total and per source address.
 const HANDSHAKE_LIMITS: Bounds = Bounds {
@@ -87,8 +87,8 @@ impl Drop for PeerLink {
 }
 
 /// Responds to a peer's request, on a worker thread. Relayed transactions count against the mempool
-/// quota of the given `Source`.
-pub(crate) type Responder = Arc<dyn Fn(Request, &Source) -> Response + Send + Sync>;
+/// quota of the given `TransactionSource`.
+pub(crate) type Responder = Arc<dyn Fn(Request, &TransactionSource) -> Response + Send + Sync>;
 
 /// Handles to the other components that the network needs.
 #[derive(Clone)]
@@ -135,7 +135,7 @@ impl Peers {
             .iter()
             .last()
             .map_or(0, |set| set.keys().len().saturating_sub(1));
-        socket.set_window(budget::window(peers));
+        socket.set_window(budget::stream_window_bytes(peers));
 
         let own = LocalIdentity {
             chain: handles.ledger.chain,
@@ -162,7 +162,7 @@ impl Peers {
     pub(crate) fn set_validators(self: &Arc<Self>, members: &[(PublicKey, Vec<String>)]) {
         let own = self.own.key.public();
         let peers = members.iter().filter(|(key, _)| *key != own).count();
-        self.socket.set_window(budget::window(peers));
+        self.socket.set_window(budget::stream_window_bytes(peers));
 
         let mut links = lock(&self.links);
         links.retain(|key, peer| {
@@ -175,7 +175,7 @@ impl Peers {
 
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
             links.entry(*key).or_insert_with(|| {
-                let link = Arc::new(self.new_link(*key, budget::vote_queue(peers)));
+                let link = Arc::new(self.new_link(*key, budget::max_vote_queue_bytes(peers)));
                 let dialing = link.clone();
                 let socket = self.socket.clone();
                 let at = addresses.clone();
@@ -218,7 +218,7 @@ impl Peers {
     /// Reads what a peer sends back on the connection that this node opened. That is how a follower receives
     /// messages.
     async fn read_outgoing_connection(self: &Arc<Self>, link: &Link) {
-        let mut connections = link.connections();
+        let mut connections = link.watch_connection();
         let share = WorkerShare::new_for_peer();
         loop {
             let connection = connections.borrow_and_update().clone();
@@ -236,12 +236,12 @@ impl Peers {
     }
 
     /// Returns the size in bytes of the socket's send or receive buffer, whichever is smaller.
-    pub(crate) fn buffer_bytes(&self) -> u64 {
+    pub(crate) fn socket_buffer_bytes(&self) -> u64 {
         self.socket.udp.buffer_bytes as u64
     }
 
     /// Returns the name, length and capacity of each queue to the engine.
-    pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 3] {
+    pub(crate) fn engine_queue_usage(&self) -> [(&'static str, u64, u64); 3] {
         let Queues {
             votes,
             batches,
@@ -260,7 +260,7 @@ impl Peers {
     }
 
     /// Returns the keys of the validators that are currently connected.
-    pub(crate) fn connected(&self) -> Vec<PublicKey> {
+    pub(crate) fn connected_validators(&self) -> Vec<PublicKey> {
         let links = lock(&self.links);
         let members = links.values().filter(|peer| peer.addresses.is_some());
         let live = members.filter(|peer| peer.link.connection().is_some());
@@ -317,12 +317,12 @@ impl Peers {
     }
 
     /// Sends a message other than a batch. Delivery is best effort.
-    pub(crate) fn send(&self, to: To, message: &Outgoing) {
+    pub(crate) fn send(&self, to: To, message: &OutgoingMessage) {
         self.each_link(to, |link| link.push(message.clone()));
     }
 
     /// Sends a message to all connected followers.
-    pub(crate) fn send_to_followers(&self, message: &Outgoing) {
+    pub(crate) fn send_to_followers(&self, message: &OutgoingMessage) {
         let links = lock(&self.links);
         let followers = links.values().filter(|peer| peer.addresses.is_none());
         followers.for_each(|peer| peer.link.push(message.clone()));
@@ -337,8 +337,8 @@ impl Peers {
     }
 
     /// Cancels sending these batches to a peer that has reported them as stored.
-    pub(crate) fn withdraw(&self, peer: &PublicKey, stored: &[Digest]) {
-        self.each_link(To::One(*peer), |link| link.withdraw(stored));
+    pub(crate) fn cancel_stored_batches(&self, peer: &PublicKey, stored: &[Digest]) {
+        self.each_link(To::One(*peer), |link| link.cancel_stored_batches(stored));
     }
 
     /// Sends a request to a connected peer and waits for the response.
@@ -390,7 +390,7 @@ impl Peers {
                     }
                 }
 
-                connection.close(REFUSED, b"");
+                connection.close(CLOSE_CODE_REFUSED, b"");
             });
         }
     }
@@ -402,20 +402,20 @@ impl Peers {
     }
 
     /// Whether the peer is a validator of the current epoch, which this node dials.
-    fn is_member(&self, key: &PublicKey) -> bool {
+    fn is_dialled_validator(&self, key: &PublicKey) -> bool {
         lock(&self.links)
             .get(key)
             .is_some_and(|peer| peer.addresses.is_some())
     }
 
     /// Waits until a peer joins or leaves the set of dialled validators.
-    async fn membership_change(&self, key: &PublicKey, was_member: bool) {
+    async fn wait_for_membership_change(&self, key: &PublicKey, was_member: bool) {
         let mut changed = self.changed.subscribe();
-        while self.is_member(key) == was_member && changed.changed().await.is_ok() {}
+        while self.is_dialled_validator(key) == was_member && changed.changed().await.is_ok() {}
     }
 
     /// Whether the key belongs to a validator of any known epoch.
-    fn has_seat(&self, key: &PublicKey) -> bool {
+    fn is_validator_in_known_epoch(&self, key: &PublicKey) -> bool {
         self.handles
             .rules
             .sets()

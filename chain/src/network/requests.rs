@@ -1,6 +1,6 @@
 //! Reads the requests of peers, schedules them on worker threads, and paces the responses.
 
-use crate::mempool::Source;
+use crate::mempool::TransactionSource;
 use std::net::IpAddr;
 
 use quinn::{RecvStream, SendStream};
@@ -10,12 +10,12 @@ use wmall_ledger::encode;
 use wmall_rbft::PublicKey;
 
 use super::followers::Access;
-use super::followers::contenders;
-use super::wire::{Class, PROGRESS_BYTES, Request, read_request, write_frame};
+use super::followers::candidate_and_next_validator_keys;
+use super::wire::{MIN_BYTES_PER_REQUEST_TIMEOUT, Request, StreamClass, read_request, write_frame};
 use super::{Peers, REQUEST_TIMEOUT};
 
 /// Stream priority of responses, lower than that of every message class.
-const RESPONSE_PRIORITY: i32 = -(Class::ALL.len() as i32);
+const RESPONSE_PRIORITY: i32 = -(StreamClass::ALL.len() as i32);
 
 impl Peers {
     /// Reads one request from the stream and writes the response.
@@ -40,8 +40,12 @@ impl Peers {
 
             // Votes and batches have priority over blocks and snapshots.
             let _ = send.set_priority(RESPONSE_PRIORITY);
-            self.make_response(request, from, (!self.is_member(from)).then_some(address))
-                .await
+            self.make_response(
+                request,
+                from,
+                (!self.is_dialled_validator(from)).then_some(address),
+            )
+            .await
         };
         let Ok(Some(bytes)) = tokio::time::timeout(REQUEST_TIMEOUT, making).await else {
             return;
@@ -49,8 +53,8 @@ impl Peers {
 
         // quinn does not show how much of a stream the peer has acknowledged, so a stall cannot be
         // detected. Instead, set one timeout for the whole response, at the slowest accepted rate:
-        // `PROGRESS_BYTES` per `REQUEST_TIMEOUT`.
-        let limit = REQUEST_TIMEOUT * bytes.len().div_ceil(PROGRESS_BYTES) as u32;
+        // `MIN_BYTES_PER_REQUEST_TIMEOUT` per `REQUEST_TIMEOUT`.
+        let limit = REQUEST_TIMEOUT * bytes.len().div_ceil(MIN_BYTES_PER_REQUEST_TIMEOUT) as u32;
         let sending = async {
             if write_frame(&mut send, bytes).await.is_ok() {
                 let _ = send.finish();
@@ -74,8 +78,8 @@ impl Peers {
         // Followers share one mempool quota, except that each candidate in the validator election
         // has its own. Otherwise other followers could fill the quota and keep out the transaction
         // with which the candidate answers a roll call.
-        let source = Source(follower.filter(|_| has_transactions).map(|_| {
-            match contenders(&self.handles).contains(from) {
+        let source = TransactionSource(follower.filter(|_| has_transactions).map(|_| {
+            match candidate_and_next_validator_keys(&self.handles).contains(from) {
                 true => Hex(*from).to_string().into(),
                 false => "validators without a seat".into(),
             }
@@ -100,10 +104,12 @@ impl Peers {
         let response = async { pool.run(make).await.ok() };
 
         match follower {
-            Some(_) if has_transactions => self.follower_limits.check(response).await,
+            Some(_) if has_transactions => {
+                self.follower_limits.run_with_submit_permit(response).await
+            }
             Some(address) if is_long => {
                 self.follower_limits
-                    .pace(address, REQUEST_TIMEOUT, response)
+                    .run_rate_limited_read(address, REQUEST_TIMEOUT, response)
                     .await
             }
             _ => response.await,

@@ -35,7 +35,7 @@ impl MessageRules {
             .clone()
     }
 
-    pub(crate) fn set_sets(&self, sets: ValidatorSets) {
+    pub(crate) fn set_validator_sets(&self, sets: ValidatorSets) {
         *self.sets.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(sets);
     }
 

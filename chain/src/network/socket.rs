@@ -47,7 +47,7 @@ impl Socket {
     }
 
     fn transport(&self, peer: IpAddr, send: u32, receive: u32) -> Arc<quinn::TransportConfig> {
-        let mut config = tls::transport(send, receive);
+        let mut config = tls::transport_config(send, receive);
         tune_path(&mut config, peer, self.udp.buffer_bytes);
         Arc::new(config)
     }

@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime
 use rustls::{DigitallySignedStruct, SignatureScheme};
 
 use super::budget::MAX_WINDOW;
-use super::wire::Class;
+use super::wire::StreamClass;
 
 /// Name and version of the protocol between validators.
 const ALPN: &[u8] = b"wmall-chain/1";
@@ -66,10 +66,10 @@ impl ServerCertVerifier for AcceptAnyCertificate {
 }
 
 /// Returns the QUIC limits of a connection. `send` and `receive` are the flow-control windows in bytes.
-pub(super) fn transport(send: u32, receive: u32) -> TransportConfig {
+pub(super) fn transport_config(send: u32, receive: u32) -> TransportConfig {
     let mut config = TransportConfig::default();
     config
-        .max_concurrent_uni_streams(VarInt::from_u32(Class::ALL.len() as u32))
+        .max_concurrent_uni_streams(VarInt::from_u32(StreamClass::ALL.len() as u32))
         .max_concurrent_bidi_streams(VarInt::from_u32(MAX_REQUEST_STREAMS))
         .receive_window(VarInt::from_u32(2 * receive))
         .send_window(u64::from(send))
@@ -80,13 +80,14 @@ pub(super) fn transport(send: u32, receive: u32) -> TransportConfig {
     config
 }
 
-fn text(error: impl ToString) -> String {
+fn error_to_string(error: impl ToString) -> String {
     error.to_string()
 }
 
 /// Returns the server and client configurations, without the tuning for a particular peer.
 pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
-    let own = rcgen::generate_simple_self_signed(vec![SERVER_NAME.into()]).map_err(text)?;
+    let own =
+        rcgen::generate_simple_self_signed(vec![SERVER_NAME.into()]).map_err(error_to_string)?;
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
     let provider = Arc::new(default_provider());
     let tls13 = &[&rustls::version::TLS13];
@@ -94,24 +95,27 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let server = rustls::ServerConfig::builder_with_provider(provider.clone());
     let server = server
         .with_protocol_versions(tls13)
-        .map_err(text)?
+        .map_err(error_to_string)?
         .with_no_client_auth();
     let mut server = server
         .with_single_cert(vec![own.cert.der().clone()], key.into())
-        .map_err(text)?;
+        .map_err(error_to_string)?;
     server.alpn_protocols = vec![ALPN.to_vec()];
 
     let client = rustls::ClientConfig::builder_with_provider(provider);
-    let client = client.with_protocol_versions(tls13).map_err(text)?;
+    let client = client
+        .with_protocol_versions(tls13)
+        .map_err(error_to_string)?;
     let client = client
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate));
     let mut client = client.with_no_client_auth();
     client.alpn_protocols = vec![ALPN.to_vec()];
 
-    let mut server =
-        ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
-    server.transport_config(Arc::new(transport(MAX_WINDOW, MAX_WINDOW)));
-    let client = QuicClientConfig::try_from(client).map_err(text)?;
+    let mut server = ServerConfig::with_crypto(Arc::new(
+        QuicServerConfig::try_from(server).map_err(error_to_string)?,
+    ));
+    server.transport_config(Arc::new(transport_config(MAX_WINDOW, MAX_WINDOW)));
+    let client = QuicClientConfig::try_from(client).map_err(error_to_string)?;
     Ok((server, ClientConfig::new(Arc::new(client))))
 }

@@ -15,11 +15,11 @@ use wmall_rbft::Message;
 /// it.
 pub(super) const MAX_SMALL_MESSAGE: usize = 16 << 10;
 /// How long identical copies of a large message are dropped after the message was sent. The delay
-/// starts at `FIRST_HOLD` and doubles with each retransmission, up to `LONGEST_HOLD`. That maximum
+/// starts at `INITIAL_RETRANSMIT_DELAY` and doubles with each retransmission, up to `MAX_RETRANSMIT_DELAY`. That maximum
 /// is half of a new view's first timeout, so a replica that missed the `NewView` can still request
 /// it in time.
-const FIRST_HOLD: Duration = Duration::from_secs(1);
-const LONGEST_HOLD: Duration = Duration::from_secs(2);
+const INITIAL_RETRANSMIT_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRANSMIT_DELAY: Duration = Duration::from_secs(2);
 
 /// Kinds of message for which a peer needs only the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,13 +32,13 @@ enum ReplaceableKind {
 
 /// An encoded message.
 #[derive(Debug, Clone)]
-pub(crate) struct Outgoing {
+pub(crate) struct OutgoingMessage {
     bytes: Bytes,
     /// Kind and hash, used for deduplication. Set only for a large message that has a `ReplaceableKind`.
     dedup_key: Option<(ReplaceableKind, blake3::Hash)>,
 }
 
-impl Outgoing {
+impl OutgoingMessage {
     fn new(bytes: Vec<u8>, kind: Option<ReplaceableKind>) -> Self {
         let name = kind
             .filter(|_| bytes.len() > MAX_SMALL_MESSAGE)
@@ -54,7 +54,7 @@ impl Outgoing {
     }
 }
 
-impl From<&Message> for Outgoing {
+impl From<&Message> for OutgoingMessage {
     fn from(message: &Message) -> Self {
         let kind = match message {
             Message::ViewChange(_) => Some(ReplaceableKind::ViewChange),
@@ -76,7 +76,7 @@ struct SentMessage {
 
 /// The messages queued for one peer, and the large ones recently sent to it.
 pub(super) struct VoteQueue {
-    messages: VecDeque<Outgoing>,
+    messages: VecDeque<OutgoingMessage>,
     bytes: usize,
     /// Maximum total size of the queued messages, in bytes. A single message may exceed it.
     max_bytes: usize,
@@ -94,7 +94,7 @@ impl VoteQueue {
     }
 
     /// Queues a message, unless it is large and an identical one is in flight.
-    pub(super) fn push(&mut self, message: Outgoing, now: Instant) {
+    pub(super) fn push(&mut self, message: OutgoingMessage, now: Instant) {
         if self
             .sent_before(&message)
             .is_some_and(|sent| now < sent.at + sent.hold)
@@ -125,7 +125,9 @@ impl VoteQueue {
         if let Some((kind, hash)) = message.dedup_key {
             let hold = self
                 .sent_before(&message)
-                .map_or(FIRST_HOLD, |sent| LONGEST_HOLD.min(2 * sent.hold));
+                .map_or(INITIAL_RETRANSMIT_DELAY, |sent| {
+                    MAX_RETRANSMIT_DELAY.min(2 * sent.hold)
+                });
             self.sent.insert(
                 kind,
                 SentMessage {
@@ -144,12 +146,12 @@ impl VoteQueue {
         self.sent.clear();
     }
 
-    fn sent_before(&self, message: &Outgoing) -> Option<&SentMessage> {
+    fn sent_before(&self, message: &OutgoingMessage) -> Option<&SentMessage> {
         let (kind, hash) = message.dedup_key?;
         self.sent.get(&kind).filter(|sent| sent.hash == hash)
     }
 
-    fn take_oldest(&mut self) -> Option<Outgoing> {
+    fn take_oldest(&mut self) -> Option<OutgoingMessage> {
         self.messages
             .pop_front()
             .inspect(|message| self.bytes -= message.bytes.len())
@@ -160,19 +162,23 @@ impl VoteQueue {
 mod tests {
     use super::*;
 
-    fn long(byte: u8, kind: ReplaceableKind) -> Outgoing {
-        Outgoing::new(
+    fn long(byte: u8, kind: ReplaceableKind) -> OutgoingMessage {
+        OutgoingMessage::new(
             vec![byte; MAX_SMALL_MESSAGE + usize::from(byte)],
             Some(kind),
         )
     }
 
-    fn plain(byte: u8, length: usize) -> Outgoing {
-        Outgoing::new(vec![byte; length], None)
+    fn plain(byte: u8, length: usize) -> OutgoingMessage {
+        OutgoingMessage::new(vec![byte; length], None)
     }
 
     /// Pushes these messages, drains the queue, and returns the first byte of each message that came out.
-    fn push_and_drain(queue: &mut VoteQueue, messages: &[Outgoing], now: Instant) -> Vec<u8> {
+    fn push_and_drain(
+        queue: &mut VoteQueue,
+        messages: &[OutgoingMessage],
+        now: Instant,
+    ) -> Vec<u8> {
         messages
             .iter()
             .for_each(|message| queue.push(message.clone(), now));
@@ -223,7 +229,7 @@ mod tests {
             "a new connection has brought nothing yet"
         );
 
-        let short = Outgoing::new(
+        let short = OutgoingMessage::new(
             vec![3; MAX_SMALL_MESSAGE],
             Some(ReplaceableKind::ViewChange),
         );

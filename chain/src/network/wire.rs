@@ -12,9 +12,9 @@ use wmall_rbft::{Digest, MAX_BATCH_BYTES, MAX_MESSAGE, Sequence};
 use crate::storage::snapshots::LocalSnapshot;
 
 /// Maximum bytes of transactions in one `Submit` request.
-pub(crate) const MAX_SUBMITTED: usize = 256 << 10;
+pub(crate) const MAX_SUBMIT_REQUEST_BYTES: usize = 256 << 10;
 /// Maximum size of a request, in bytes.
-const MAX_REQUEST: usize = MAX_SUBMITTED + (16 << 10);
+const MAX_REQUEST: usize = MAX_SUBMIT_REQUEST_BYTES + (16 << 10);
 /// Maximum size of a message from a follower, in bytes.
 const MAX_FOLLOWER_MESSAGE: usize = 64 << 10;
 /// Maximum size of a batch message in bytes: the payload, plus space for its origin and signature.
@@ -23,27 +23,27 @@ const MAX_BATCH_MESSAGE: usize = MAX_BATCH_BYTES + 256;
 const MAX_RESPONSE: usize = 320 << 20;
 /// Bytes of a frame that must arrive within each request timeout, so that a faulty peer cannot
 /// stall a catch-up by trickling data.
-pub(super) const PROGRESS_BYTES: usize = 1 << 20;
+pub(super) const MIN_BYTES_PER_REQUEST_TIMEOUT: usize = 1 << 20;
 /// Maximum initial allocation for a frame, in bytes. A batch of the usual size fits without reallocation.
 const INITIAL_FRAME_CAPACITY: usize = 272 << 10;
 
 /// Close code: another process with the peer's key is already connected.
-pub(super) const TWIN: VarInt = VarInt::from_u32(1);
+pub(super) const CLOSE_CODE_DUPLICATE_KEY: VarInt = VarInt::from_u32(1);
 /// Close code: any reason that has no code of its own.
-pub(super) const REFUSED: VarInt = VarInt::from_u32(2);
+pub(super) const CLOSE_CODE_REFUSED: VarInt = VarInt::from_u32(2);
 /// Close code: the peer is neither a validator nor an allowed follower.
-pub(super) const NOT_ALLOWED: VarInt = VarInt::from_u32(3);
+pub(super) const CLOSE_CODE_NOT_ALLOWED: VarInt = VarInt::from_u32(3);
 
 /// Class of a message stream, sent as the stream's first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Class {
+pub(super) enum StreamClass {
     /// Votes, view changes and all other consensus messages except batches.
     Votes = 0,
     /// Batches of transactions.
     Batches = 1,
 }
 
-impl Class {
+impl StreamClass {
     pub(super) const ALL: [Self; 2] = [Self::Votes, Self::Batches];
 
     pub(super) fn from_byte(byte: u8) -> Option<Self> {
@@ -149,7 +149,7 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
             .map_err(|_| FrameError::Ended)?;
         bytes.extend_from_slice(&chunk.ok_or(FrameError::Ended)?.bytes);
 
-        if bytes.len() - reported >= PROGRESS_BYTES {
+        if bytes.len() - reported >= MIN_BYTES_PER_REQUEST_TIMEOUT {
             reported = bytes.len();
             wmall_transport::progress::report();
         }
@@ -161,13 +161,13 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
 /// Reads a message, with the size limit of its class. Followers may send only small messages.
 pub(super) async fn read_message(
     stream: &mut RecvStream,
-    class: Class,
+    class: StreamClass,
     has_seat: bool,
 ) -> Result<Vec<u8>, FrameError> {
     let max = match class {
         _ if !has_seat => MAX_FOLLOWER_MESSAGE,
-        Class::Votes => MAX_MESSAGE,
-        Class::Batches => MAX_BATCH_MESSAGE,
+        StreamClass::Votes => MAX_MESSAGE,
+        StreamClass::Batches => MAX_BATCH_MESSAGE,
     };
     read_frame(stream, max).await
 }

@@ -28,7 +28,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     }
 
     let genesis = GenesisFiles::new(&raw.genesis).load()?;
-    if let Some(store) = archive_store(config, &genesis)? {
+    if let Some(store) = load_archive_store_config(config, &genesis)? {
         Identity::load(&store.identity_dir)?.check_key()?;
     }
 
@@ -46,7 +46,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
 
 /// Loads the client configuration for the archive's store. It must be set if and only if the chain has an
 /// archive.
-pub(crate) fn archive_store(
+pub(crate) fn load_archive_store_config(
     config: &Config,
     genesis: &Genesis,
 ) -> Result<Option<ClientConfig>, RunError> {

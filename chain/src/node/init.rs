@@ -175,12 +175,12 @@ impl InitRecord {
     }
 
     /// Whether followers are rejected by default.
-    pub(crate) fn is_closed(&self) -> bool {
+    pub(crate) fn rejects_followers_by_default(&self) -> bool {
         self.closed
     }
 
     /// Whether the key is new, so that it cannot have voted yet.
-    pub(crate) fn is_fresh(&self) -> bool {
+    pub(crate) fn has_new_key(&self) -> bool {
         self.fresh
     }
 

@@ -7,10 +7,10 @@ use wmall_chain_api::StatusView;
 
 use crate::rpc::Api;
 
-const INTERVAL: Duration = Duration::from_secs(1);
+const STATUS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of consecutive checks before a halt is logged. Peers need a moment to connect after startup, and to report
 /// their archived heights in a new epoch.
-const GRACE_CHECKS: u32 = 5;
+const CHECKS_BEFORE_LOGGING_HALT: u32 = 5;
 
 /// A monitored problem: its fixed log message, and `Some(details)` if the problem is present now.
 type Problem = (&'static str, Option<String>);
@@ -22,7 +22,7 @@ pub(crate) async fn monitor(api: Api) {
     let mut active = BTreeSet::new();
 
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(STATUS_CHECK_INTERVAL).await;
         let status = api.status_view();
 
         let is_full = status.disk.is_some_and(|disk| disk.full);
@@ -36,7 +36,7 @@ pub(crate) async fn monitor(api: Api) {
             0
         };
 
-        for (problem, details) in problems(&status, halted_checks > GRACE_CHECKS) {
+        for (problem, details) in problems(&status, halted_checks > CHECKS_BEFORE_LOGGING_HALT) {
             match details {
                 Some(details) if active.insert(problem) => tracing::warn!(details, "{problem}"),
                 None if active.remove(problem) => tracing::info!("resolved: {problem}"),
@@ -63,7 +63,7 @@ fn halt_cause(
 }
 
 /// Lists every monitored problem, with details for the active ones. `is_lasting` means that a halt
-/// has outlasted `GRACE_CHECKS`.
+/// has outlasted `CHECKS_BEFORE_LOGGING_HALT`.
 fn problems(status: &StatusView, is_lasting: bool) -> [Problem; 7] {
     let stall = || {
         status

@@ -232,8 +232,11 @@ impl Ops for ValidatorOps {
             .store
             .as_ref()
             .map(|store| store.certificate_left().unwrap_or_default());
-        self.server
-            .show(certificate, self.api.buffer_bytes(), self.api.queues());
+        self.server.show(
+            certificate,
+            self.api.socket_buffer_bytes(),
+            self.api.queue_usage(),
+        );
         None
     }
 }

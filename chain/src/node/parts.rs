@@ -18,7 +18,7 @@ use crate::sync::{PeerRequestHandler, SyncStatus, Syncer};
 use crate::workers::Workers;
 
 /// The components that exist once the data directory is open. Only start-up code and tests see all of them.
-pub(crate) struct Parts {
+pub(crate) struct ValidatorParts {
     pub(crate) mempool: Arc<Mempool>,
     /// `None` if `rpc.index_blocks` is 0.
     pub(crate) index: Option<Arc<Index>>,
@@ -35,8 +35,8 @@ pub(crate) struct Parts {
     pub(crate) inherited: Option<Arc<OpeningState>>,
 }
 
-impl Parts {
-    pub(crate) fn extender(&self) -> ChainExtender {
+impl ValidatorParts {
+    pub(crate) fn chain_extender(&self) -> ChainExtender {
         ChainExtender {
             ledger: self.ledger.clone(),
             mempool: self.mempool.clone(),
@@ -44,7 +44,7 @@ impl Parts {
         }
     }
 
-    pub(crate) fn network(&self) -> NetworkHandles {
+    pub(crate) fn network_handles(&self) -> NetworkHandles {
         let server = PeerRequestHandler {
             mempool: self.mempool.clone(),
             ledger: self.ledger.clone(),
@@ -87,7 +87,7 @@ impl Parts {
         }
     }
 
-    pub(crate) fn rpc(&self, peers: Arc<Peers>, reader: BlockReader) -> RpcHandles {
+    pub(crate) fn rpc_handles(&self, peers: Arc<Peers>, reader: BlockReader) -> RpcHandles {
         RpcHandles {
             mempool: self.mempool.clone(),
             inherited: self.inherited.clone(),

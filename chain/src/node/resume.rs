@@ -11,7 +11,7 @@ use wmall_chain_api::{GenesisFiles, KeyFile};
 use wmall_ledger::Reader;
 use wmall_runtime::FolderLock;
 
-use super::start::{OpenedDataDir, open, real_disks};
+use super::start::{OpenedDataDir, open_data_dir, real_disks};
 use crate::config::Config;
 use crate::error::RunError;
 
@@ -28,7 +28,7 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let OpenedDataDir {
         parts, mut votes, ..
-    } = open(config, &real_disks(directory), &key, &genesis)?;
+    } = open_data_dir(config, &real_disks(directory), &key, &genesis)?;
 
     if let Some(fork) = parts.ledger.fork() {
         return Err(RunError::Resume(format!("the chain has forked: {fork}")));

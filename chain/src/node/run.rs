@@ -12,17 +12,18 @@ use wmall_runtime::ops::Telemetry;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 use wmall_tasks::SpawnBoxed;
 
-use super::check::archive_store;
+use super::check::load_archive_store_config;
 use super::monitor::monitor;
 use super::ops::{ROLE, ValidatorOps};
-use super::parts::Parts;
+use super::parts::ValidatorParts;
 use super::snapshot::control_handler;
-use super::start::{Disks, OpenedDataDir, open, real_disks};
+use super::start::{LogDiskOpener, OpenedDataDir, open_data_dir, real_disks};
 use crate::archive::{
-    ArchiveReader, ArchiveSettings, Catalog, archive, archive_snapshots, wait_for_unsupported_level,
+    ArchiveReader, ArchiveSettings, SegmentCatalog, archive_snapshots, run_archive_tasks,
+    wait_for_unsupported_level,
 };
 use crate::config::{Config, FollowersConfig};
-use crate::consensus::{Engine, EngineMetrics, EngineParts, Events, LocalEvent};
+use crate::consensus::{Engine, EngineMetrics, EngineParts, EventChannels, LocalEvent};
 use crate::error::RunError;
 use crate::execution::Executor;
 use crate::index::{refill_index, update_index};
@@ -36,22 +37,22 @@ use crate::sync::ArchiveRecovery;
 /// The future is boxed so that it is compiled once here, instead of in every program that runs a validator.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
     let disks = real_disks(&config.raw.data_dir);
-    Box::pin(run_on(config, disks, shutdown, oneshot::channel().0))
+    Box::pin(run_on_disks(config, disks, shutdown, oneshot::channel().0))
 }
 
 /// Runs a validator with its logs on the given `disks`. Tests and benchmarks receive its components through
 /// `parts_sender`.
-pub(crate) async fn run_on(
+pub(crate) async fn run_on_disks(
     config: Config,
-    disks: Disks,
+    disks: LogDiskOpener,
     shutdown: Shutdown,
-    parts_sender: oneshot::Sender<Weak<Parts>>,
+    parts_sender: oneshot::Sender<Weak<ValidatorParts>>,
 ) -> Result<(), RunError> {
     let key = KeyFile::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let rule = genesis.archive;
     let time = genesis.time;
-    let store = archive_store(&config, &genesis)?;
+    let store = load_archive_store_config(&config, &genesis)?;
 
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
@@ -59,7 +60,8 @@ pub(crate) async fn run_on(
     let own_key = key.clone();
     let settings = config.clone();
     // Opening may replay many blocks, so it runs on a blocking thread.
-    let opened = wmall_tasks::blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
+    let opened =
+        wmall_tasks::blocking(move || open_data_dir(&settings, &disks, &own_key, &genesis)).await;
     let OpenedDataDir {
         parts,
         votes,
@@ -72,14 +74,20 @@ pub(crate) async fn run_on(
     let (to_engine, inbox) = queues();
     let address = config.raw.listen;
     let chain = parts.ledger.chain;
-    let followers = followers(&config, is_closed, &parts);
-    let peers = Peers::bind(address, key.clone(), parts.network(), to_engine, followers);
+    let followers = follower_policy(&config, is_closed, &parts);
+    let peers = Peers::bind(
+        address,
+        key.clone(),
+        parts.network_handles(),
+        to_engine,
+        followers,
+    );
     let peers = peers.map_err(|why| RunError::Listen { address, why })?;
 
     let report = own.clone();
     // A send fails only if the engine has stopped.
     let report = move |block| drop(report.send(LocalEvent::Executed(block)));
-    let executor = Executor::start(parts.extender(), parts.batches.clone(), report);
+    let executor = Executor::start(parts.chain_extender(), parts.batches.clone(), report);
     let executor = executor.map_err(|_| RunError::Ended("the executor"))?;
 
     let durable = votes.durable().clone();
@@ -94,7 +102,11 @@ pub(crate) async fn run_on(
 
     let metrics = Metrics::of_process(ROLE)?;
     let name = config.raw.name.clone();
-    let api = rpc::Api::new(&config.raw, &key, parts.rpc(peers.clone(), reader.clone()));
+    let api = rpc::Api::new(
+        &config.raw,
+        &key,
+        parts.rpc_handles(peers.clone(), reader.clone()),
+    );
     if let Some(rpc) = &config.raw.rpc {
         rpc::serve(rpc, api.clone(), &metrics, shutdown.clone()).await?;
     }
@@ -160,7 +172,7 @@ pub(crate) async fn run_on(
         moved: config.raw.moved.clone(),
         metrics: engine_metrics,
     };
-    let events = Events {
+    let events = EventChannels {
         local: own_events,
         inbound: inbox,
         newer_certificates,
@@ -190,7 +202,7 @@ pub(crate) async fn run_on(
 /// Returns the policy that decides which followers may connect. If the configuration has no
 /// `[followers]` section, unlisted followers are rejected if `is_closed` is set, and accepted
 /// otherwise.
-fn followers(config: &Config, is_closed: bool, parts: &Parts) -> Arc<Followers> {
+fn follower_policy(config: &Config, is_closed: bool, parts: &ValidatorParts) -> Arc<Followers> {
     let unset = FollowersConfig {
         allow: Vec::new(),
         open: !is_closed,
@@ -200,7 +212,7 @@ fn followers(config: &Config, is_closed: bool, parts: &Parts) -> Arc<Followers> 
         .rpc
         .as_ref()
         .is_some_and(|rpc| rpc.access.is_some());
-    Followers::live(
+    Followers::with_live_updates(
         config.raw.followers.as_ref().unwrap_or(&unset),
         has_rpc_tokens,
         parts.ledger.key_records.is_some(),
@@ -209,14 +221,14 @@ fn followers(config: &Config, is_closed: bool, parts: &Parts) -> Arc<Followers> 
 
 /// Returns the reader of executed blocks and, if the chain is archived in `store`, the catalog of its segments.
 fn open_reader(
-    parts: &Parts,
+    parts: &ValidatorParts,
     store: Option<&ClientConfig>,
-) -> Result<(BlockReader, Option<Arc<Catalog>>), RunError> {
+) -> Result<(BlockReader, Option<Arc<SegmentCatalog>>), RunError> {
     let Some(store) = store else {
         return Ok((parts.reader(None), None));
     };
 
-    let catalog = Catalog::open(&parts.ledger.directory);
+    let catalog = SegmentCatalog::open(&parts.ledger.directory);
     let catalog = Arc::new(
         catalog.map_err(|e| RunError::Folders(format!("cannot open the segment catalog: {e}")))?,
     );
@@ -226,7 +238,7 @@ fn open_reader(
 
 /// Starts the tasks that write and maintain the archive, and returns the handle for catching up from it.
 fn start_archive(
-    parts: &Parts,
+    parts: &ValidatorParts,
     own: mpsc::UnboundedSender<LocalEvent>,
     settings: ArchiveSettings,
     tasks: &mut tokio::task::JoinSet<()>,
@@ -238,6 +250,6 @@ fn start_archive(
         parts.archive_context(),
         settings.store.clone(),
     ));
-    tasks.spawn_boxed(archive(parts.archive_context(), notify, settings));
+    tasks.spawn_boxed(run_archive_tasks(parts.archive_context(), notify, settings));
     Arc::new(recovery)
 }

@@ -8,14 +8,14 @@ use wmall_rbft::Sequence;
 use wmall_runtime::FolderLock;
 use wmall_runtime::control::{Answering, ControlError, command};
 
-use super::start::{open, real_disks};
+use super::start::{open_data_dir, real_disks};
 use crate::config::Config;
 use crate::error::RunError;
 use crate::execution::Executor;
 use crate::storage::snapshots::take;
 
 /// The command that is sent over the control socket.
-const SNAPSHOT: &str = "snapshot";
+const SNAPSHOT_COMMAND: &str = "snapshot";
 /// Timeout for the command. A state may have hundreds of millions of accounts.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
@@ -26,19 +26,19 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 /// respond within six hours.
 pub fn take_snapshot(config: &Config) -> Result<Sequence, RunError> {
     let refused = |why: &dyn std::fmt::Display| RunError::Snapshot(why.to_string());
-    match command(&config.raw.data_dir, SNAPSHOT, SNAPSHOT_TIMEOUT) {
+    match command(&config.raw.data_dir, SNAPSHOT_COMMAND, SNAPSHOT_TIMEOUT) {
         Ok(height) => height.parse().map(Sequence).map_err(|why| refused(&why)),
-        Err(ControlError::NotRunning(_)) => take_stopped(config),
+        Err(ControlError::NotRunning(_)) => snapshot_stopped_validator(config),
         Err(why) => Err(refused(&why)),
     }
 }
 
 /// Takes the snapshot directly from the data directory of a stopped validator.
-fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
+fn snapshot_stopped_validator(config: &Config) -> Result<Sequence, RunError> {
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let key = KeyFile::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
-    let ledger = open(config, &real_disks(&config.raw.data_dir), &key, &genesis)?
+    let ledger = open_data_dir(config, &real_disks(&config.raw.data_dir), &key, &genesis)?
         .parts
         .ledger
         .clone();
@@ -66,7 +66,7 @@ pub(crate) fn control_handler(
         let executor = executor.clone();
         Box::pin(async move {
             match line.as_str() {
-                SNAPSHOT => executor.snapshot().await.map(|height| height.to_string()),
+                SNAPSHOT_COMMAND => executor.snapshot().await.map(|height| height.to_string()),
                 _ => Err(format!("unknown validator command {line:?}")),
             }
         })

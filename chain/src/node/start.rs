@@ -14,7 +14,7 @@ use wmall_runtime::view::OnDisk;
 use wmall_runtime::view::{Buffered, LsmStore};
 
 use super::init::{InitRecord, move_vote_log_aside};
-use super::parts::Parts;
+use super::parts::ValidatorParts;
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::consensus::adopt_stable_checkpoint;
@@ -41,7 +41,7 @@ const MAX_RECENT_BYTES: usize = 64 << 20;
 
 /// The result of opening a validator's data directory.
 pub(crate) struct OpenedDataDir {
-    pub(crate) parts: Arc<Parts>,
+    pub(crate) parts: Arc<ValidatorParts>,
     pub(crate) votes: VoteLog,
     /// Consensus configuration from the current chain parameters.
     pub(crate) config: wmall_rbft::Config,
@@ -50,17 +50,18 @@ pub(crate) struct OpenedDataDir {
 }
 
 /// Opens the disk that holds the log with the given name.
-pub(crate) type Disks = Arc<dyn Fn(&'static str) -> std::io::Result<Arc<dyn Disk>> + Send + Sync>;
+pub(crate) type LogDiskOpener =
+    Arc<dyn Fn(&'static str) -> std::io::Result<Arc<dyn Disk>> + Send + Sync>;
 
-/// Returns `Disks` that keep each log in its own subdirectory of `directory`. The batch and block logs leave
+/// Returns `LogDiskOpener` that keep each log in its own subdirectory of `directory`. The batch and block logs leave
 /// space free for the vote log, so a full disk fails one of them first and the validator can still restart.
-pub(crate) fn real_disks(directory: &Path) -> Disks {
+pub(crate) fn real_disks(directory: &Path) -> LogDiskOpener {
     let directory = directory.to_path_buf();
     Arc::new(move |log| {
         let reserve = if log == vote_log::DIRECTORY {
             0
         } else {
-            vote_log::RESERVE_BYTES
+            vote_log::DISK_BYTES_RESERVED_FOR_VOTES
         };
         Ok(Arc::new(TimedDisk::new(
             RealDisk::open(directory.join(log))?.keeping_free(reserve),
@@ -70,9 +71,9 @@ pub(crate) fn real_disks(directory: &Path) -> Disks {
 }
 
 /// Opens the data directory, and replays blocks up to the stable checkpoint, where consensus starts.
-pub(crate) fn open(
+pub(crate) fn open_data_dir(
     config: &Config,
-    disks: &Disks,
+    disks: &LogDiskOpener,
     key: &KeyFile,
     genesis: &Genesis,
 ) -> Result<OpenedDataDir, RunError> {
@@ -89,7 +90,7 @@ pub(crate) fn open(
     let first = ValidatorSet::new(Epoch(0), keys).map_err(wmall_ledger::BadGenesis::from);
     let first = first.map_err(wmall_chain_api::GenesisError::from)?;
     let (mut votes, is_empty) = open_votes(directory, &disk, &chain, &init_record, &first)?;
-    if is_empty && init_record.is_fresh() {
+    if is_empty && init_record.has_new_key() {
         // Write a first record. Otherwise a restart before the first vote would find an empty log
         // and treat it as lost.
         votes.append_and_wait(&[Record::Archived(Sequence(0))])?;
@@ -135,7 +136,7 @@ pub(crate) fn open(
         && !blocks.reaches(head.sequence)?
     {
         snapshots
-            .begin_log(&snapshot, &blocks)
+            .restart_block_log_after(&snapshot, &blocks)
             .map_err(|e| RunError::Folders(e.to_string()))?;
     }
 
@@ -157,7 +158,7 @@ pub(crate) fn open(
         state,
         blocks,
         snapshots,
-        open_channel(config, &sections, &chain, key)?,
+        open_channel_key_records(config, &sections, &chain, key)?,
     );
     let ledger =
         Arc::new(ledger.map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?);
@@ -180,7 +181,7 @@ pub(crate) fn open(
         recent: Arc::default(),
     };
     load_recent_receipts(&extender.ledger, &extender.mempool);
-    replay(&extender, durable)?;
+    replay_to_stable_checkpoint(&extender, durable)?;
     let ChainExtender {
         ledger,
         mempool,
@@ -195,7 +196,7 @@ pub(crate) fn open(
     ));
 
     let (archive, sync, workers) = Default::default();
-    let parts = Parts {
+    let parts = ValidatorParts {
         mempool,
         index,
         batches,
@@ -215,12 +216,12 @@ pub(crate) fn open(
         parts: Arc::new(parts),
         votes,
         config: parameters.config(),
-        is_closed: init_record.is_closed(),
+        is_closed: init_record.rejects_followers_by_default(),
     })
 }
 
 /// Returns the key records of a channel, or `None` for any other chain.
-fn open_channel(
+fn open_channel_key_records(
     config: &Config,
     sections: &Sections,
     chain: &ChainId,
@@ -274,7 +275,7 @@ fn open_votes(
 
 /// Whether the state's last block is in this data directory's block log or snapshots. A state that
 /// was copied from another validator may be ahead of the block log, or belong to another chain.
-fn is_local(head: &Head, snapshots: &Snapshots, blocks: &BlockLog) -> bool {
+fn is_head_in_log_or_snapshots(head: &Head, snapshots: &Snapshots, blocks: &BlockLog) -> bool {
     let is_restored = snapshots
         .at(head.sequence)
         .is_some_and(|snapshot| snapshot.checkpoint.checkpoint.block == head.hash);
@@ -312,13 +313,13 @@ fn open_state(
                     "the state database is missing; rebuilding it from a snapshot"
                 );
             }
-            Ok(state) if state.head().sequence.next() < blocks.first() => {
+            Ok(state) if state.head().sequence.next() < blocks.first_retained_height() => {
                 tracing::info!(
                     name: "the_state_is_older_than_the_blocks_here_it_is_built_anew_from_a_snapshot",
                     "the state database is older than the block log; rebuilding it from a snapshot"
                 );
             }
-            Ok(state) if !is_local(state.head(), snapshots, blocks) => {
+            Ok(state) if !is_head_in_log_or_snapshots(state.head(), snapshots, blocks) => {
                 tracing::warn!("the state database does not match the block log; rebuilding it")
             }
             Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => {
@@ -385,7 +386,10 @@ fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
 }
 
 /// Replays the block log until the state reaches the stable checkpoint, where consensus starts.
-fn replay(extender: &ChainExtender, durable: &Durable) -> Result<(), RunError> {
+fn replay_to_stable_checkpoint(
+    extender: &ChainExtender,
+    durable: &Durable,
+) -> Result<(), RunError> {
     let ledger = &extender.ledger;
     let low = durable.low();
     loop {
@@ -403,7 +407,7 @@ fn replay(extender: &ChainExtender, durable: &Durable) -> Result<(), RunError> {
 
         extender.finish_block(extender.replay_block(block)?)?;
         if extender.must_flush_state() {
-            ledger.state_mut().settle()?;
+            ledger.state_mut().write_older_layers_to_database()?;
         }
 
         // Keep the last checkpoint of each epoch: it proves the next validator set to clients and new
@@ -422,7 +426,7 @@ fn replay(extender: &ChainExtender, durable: &Durable) -> Result<(), RunError> {
     }
 
     let executed = low.0;
-    ledger.announce(|heights| {
+    ledger.update_heights(|heights| {
         heights.executed = executed;
         heights.stable = executed;
     });

@@ -15,7 +15,7 @@ use wmall_chain_api::{Token, TokenRole};
 use wmall_runtime::tls::{Tls, TlsFiles};
 
 use crate::config::AccessConfig;
-use crate::mempool::Source;
+use crate::mempool::TransactionSource;
 
 /// A request extension that marks the caller as an operator.
 #[derive(Debug, Clone, Copy)]
@@ -57,7 +57,10 @@ impl Access {
 
     /// Authenticates an `authorization` header. Returns the token's name and role,
     /// or `None` if the token is missing or unknown.
-    pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<(Source, TokenRole)> {
+    pub(super) async fn authenticate_token(
+        &self,
+        authorization: Option<&[u8]>,
+    ) -> Option<(TransactionSource, TokenRole)> {
         let token = std::str::from_utf8(authorization?)
             .ok()?
             .strip_prefix("Bearer ")?;
@@ -71,6 +74,6 @@ impl Access {
         let (name, role) = known
             .lines()
             .find_map(|line| TokenRole::in_line(line, &hash))?;
-        Some((Source(Some(name.into())), role))
+        Some((TransactionSource(Some(name.into())), role))
     }
 }

@@ -12,17 +12,17 @@ use wmall_runtime::volume::free_bytes;
 
 const DIRECTORY: &str = "audit";
 /// Prefix that separates the copied keys from the database's own keys.
-const PREFIX: &[u8] = b"s";
+const COPIED_KEY_PREFIX: &[u8] = b"s";
 /// Memory overhead of one entry in bytes, excluding its value.
-const ENTRY_BYTES: usize = 96;
+const ENTRY_OVERHEAD_BYTES: usize = 96;
 const WRITE_BATCH_BYTES: usize = 32 << 20;
 /// Maximum bytes that an invariant check may load in one range read.
 const MAX_READ_BYTES: usize = 256 << 20;
-const PAGE: usize = 256;
+const ENTRIES_PER_SCAN: usize = 256;
 /// Free disk space below which copying fails, so that enough remains for a snapshot.
-const MIN_FREE_BYTES: u64 = crate::storage::snapshots::RESERVED_BYTES + (1 << 30);
+const MIN_FREE_BYTES: u64 = crate::storage::snapshots::DISK_BYTES_RESERVED_FOR_LOGS + (1 << 30);
 
-fn failed(why: impl std::fmt::Display) -> StateError {
+fn audit_error(why: impl std::fmt::Display) -> StateError {
     StateError(format!("cannot audit the state: {why}"))
 }
 
@@ -56,29 +56,31 @@ impl AuditCopy {
         pages: impl Iterator<Item = Result<Vec<Leaf>, StateError>>,
     ) -> Result<Self, StateError> {
         let directory = ScratchDirectory(data_dir.join(DIRECTORY));
-        std::fs::create_dir_all(&directory.0).map_err(failed)?;
-        let store = LsmStore::create_anew(&directory.0.join("tables")).map_err(failed)?;
+        std::fs::create_dir_all(&directory.0).map_err(audit_error)?;
+        let store = LsmStore::create_anew(&directory.0.join("tables")).map_err(audit_error)?;
 
         let mut changes = Changes::new();
         let mut bytes = 0;
         for page in pages {
             for (key, value) in page? {
-                bytes += ENTRY_BYTES + value.len();
-                changes.insert([PREFIX, &key].concat(), Some(value));
+                bytes += ENTRY_OVERHEAD_BYTES + value.len();
+                changes.insert([COPIED_KEY_PREFIX, &key].concat(), Some(value));
             }
 
             if bytes >= WRITE_BATCH_BYTES {
-                if free_bytes(data_dir).map_err(failed)? < MIN_FREE_BYTES {
-                    return Err(failed(
+                if free_bytes(data_dir).map_err(audit_error)? < MIN_FREE_BYTES {
+                    return Err(audit_error(
                         "the validator's disk has no room for a copy; free some space",
                     ));
                 }
-                store.apply(&std::mem::take(&mut changes)).map_err(failed)?;
+                store
+                    .apply(&std::mem::take(&mut changes))
+                    .map_err(audit_error)?;
                 bytes = 0;
             }
         }
 
-        store.apply(&changes).map_err(failed)?;
+        store.apply(&changes).map_err(audit_error)?;
         Ok(Self {
             store,
             _directory: directory,
@@ -86,16 +88,16 @@ impl AuditCopy {
         })
     }
 
-    fn fail(&self, why: impl std::fmt::Display) -> StateError {
-        self.failure.get_or_init(|| failed(why)).clone()
+    fn record_read_error(&self, why: impl std::fmt::Display) -> StateError {
+        self.failure.get_or_init(|| audit_error(why)).clone()
     }
 }
 
 impl State for AuditCopy {
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
         self.store
-            .get(&[PREFIX, key].concat())
-            .map_err(|why| self.fail(why))
+            .get(&[COPIED_KEY_PREFIX, key].concat())
+            .map_err(|why| self.record_read_error(why))
     }
 
     fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<Leaf>, StateError> {
@@ -108,27 +110,29 @@ impl State for AuditCopy {
         let mut bytes = 0;
         while found.len() < max {
             let page = self.store.scan(
-                PREFIX,
-                Some(&[PREFIX, &after].concat()),
-                PAGE.min(max - found.len()),
+                COPIED_KEY_PREFIX,
+                Some(&[COPIED_KEY_PREFIX, &after].concat()),
+                ENTRIES_PER_SCAN.min(max - found.len()),
             );
-            let page = page.map_err(|why| self.fail(why))?;
+            let page = page.map_err(|why| self.record_read_error(why))?;
             if page.is_empty() {
                 break;
             }
 
             for (key, value) in page {
-                after = key[PREFIX.len()..]
+                after = key[COPIED_KEY_PREFIX.len()..]
                     .try_into()
-                    .map_err(|why| self.fail(why))?;
+                    .map_err(|why| self.record_read_error(why))?;
                 if !keys.contains(&after) {
                     return Ok(found);
                 }
-                bytes += ENTRY_BYTES + value.len();
+                bytes += ENTRY_OVERHEAD_BYTES + value.len();
                 found.push((after, value));
             }
             if bytes > MAX_READ_BYTES {
-                return Err(self.fail("a table of products or of open items exceeds 256 MiB"));
+                return Err(
+                    self.record_read_error("a table of products or of open items exceeds 256 MiB")
+                );
             }
         }
         Ok(found)
@@ -154,7 +158,7 @@ mod tests {
         .unwrap();
 
         for (first, last) in [(0, 2000), (1, 1200), (4, 4), (5, 5), (1398, 1500)] {
-            for max in [0, 1, PAGE + 2, usize::MAX] {
+            for max in [0, 1, ENTRIES_PER_SCAN + 2, usize::MAX] {
                 let keys = key(first)..=key(last);
                 assert_eq!(copy.entries(keys.clone(), max), state.entries(keys, max));
             }

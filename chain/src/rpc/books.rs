@@ -9,7 +9,7 @@ use wmall_ledger::DAY_MS;
 use wmall_ledger::{FAILED_ACTIONS, Reader, StateError};
 
 use super::audit_copy::AuditCopy;
-use super::{error, unreadable};
+use super::{error, state_unavailable_error};
 use crate::storage::ledger::Ledger;
 
 /// Reports what is overdue or stuck on the ledger: the lag of scheduled actions, the actions that
@@ -44,7 +44,7 @@ pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
 
 /// Audits the final state, and returns a broken invariant if there is one. The audit reads a copy,
 /// so that blocks keep executing. Only one audit runs at a time.
-pub(super) async fn broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Option<String>> {
+pub(super) async fn find_broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Option<String>> {
     static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let turn = TURN.try_lock().map_err(|_| {
         error(
@@ -56,7 +56,7 @@ pub(super) async fn broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Option<St
     let check = move || {
         let _turn = turn;
         // `freeze` flushes the state database to disk, so it must also run on this blocking thread.
-        let Some(frozen) = ledger.state().freeze().map_err(unreadable)? else {
+        let Some(frozen) = ledger.state().freeze().map_err(state_unavailable_error)? else {
             return Err(error(
                 ApiCode::Unavailable,
                 "no block is final yet, or this validator is catching up",
@@ -68,10 +68,14 @@ pub(super) async fn broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Option<St
                 page?.into_iter().filter(|(key, _)| is_audited(key)),
             ))
         });
-        let mut copy = AuditCopy::write(&ledger.directory, pages).map_err(unreadable)?;
+        let mut copy =
+            AuditCopy::write(&ledger.directory, pages).map_err(state_unavailable_error)?;
 
         let broken = check_invariants(&copy).err().map(|broken| broken.0);
-        copy.failure.take().map(unreadable).map_or(Ok(broken), Err)
+        copy.failure
+            .take()
+            .map(state_unavailable_error)
+            .map_or(Ok(broken), Err)
     };
     wmall_tasks::blocking(check)
         .await

@@ -23,15 +23,18 @@ use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
 use super::access::Operator;
-use super::{Api, MAX_PER_CALL, MAX_PROVEN_HOLDINGS, PAGE_ENTRIES, books, error, unreadable};
+use super::{
+    Api, MAX_ENTRIES_PER_PROOF_PAGE, MAX_ITEMS_PER_CALL, MAX_PROVEN_HOLDINGS, books, error,
+    state_unavailable_error,
+};
 use crate::index::ReceiptPosition;
-use crate::mempool::Source;
+use crate::mempool::TransactionSource;
 use crate::storage::state::LedgerState;
 use crate::storage::view::NextRules;
 
 /// How long a product search may wait for the lock on the product index. The wait is short, because
 /// the search meanwhile occupies one of the few slots for calls with large responses.
-const SEARCH_WAIT: Duration = Duration::from_secs(1);
+const PRODUCT_INDEX_LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn check_operator(caller: &Extensions) -> RpcResult<()> {
@@ -51,29 +54,37 @@ fn calls_contract(transaction: &Bytes) -> bool {
 
 impl Api {
     /// Returns a transaction's stage with its proof if it is final, and the position of its receipt.
-    async fn stage_of(&self, id: Hex) -> RpcResult<(TransactionView, Option<ReceiptPosition>)> {
+    async fn transaction_view_and_position(
+        &self,
+        id: Hex,
+    ) -> RpcResult<(TransactionView, Option<ReceiptPosition>)> {
         let missing = || {
             let why = format!(
                 "transaction {id} is unknown to this validator; look up older transactions by their block"
             );
             error(ApiCode::NotFound, why)
         };
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
         let (mut view, place) = self
             .node
             .mempool
-            .find(&TransactionId(id.0))
+            .find_transaction(&TransactionId(id.0))
             .ok_or_else(missing)?;
 
         if let Some(place) = place.filter(|_| view.stage == Stage::Final) {
-            view.proof = Some(self.prove_receipt(place).await.map_err(unreadable)?);
+            view.proof = Some(
+                self.prove_receipt(place)
+                    .await
+                    .map_err(state_unavailable_error)?,
+            );
         }
         Ok((view, place))
     }
 
     /// Whether a receipt's block can be read yet. The mempool learns of a block just before it
     /// becomes readable.
-    pub(super) fn is_readable(&self, place: &ReceiptPosition) -> bool {
+    pub(super) fn is_receipt_block_readable(&self, place: &ReceiptPosition) -> bool {
         place.height <= self.node.ledger.heights().executed
     }
 
@@ -99,14 +110,17 @@ impl ChainApiServer for Api {
         caller: &Extensions,
         transactions: Vec<Bytes>,
     ) -> RpcResult<Vec<Submitted>> {
-        if transactions.len() > MAX_PER_CALL {
+        if transactions.len() > MAX_ITEMS_PER_CALL {
             return Err(error(
                 ApiCode::OutOfBounds,
-                format!("a call can submit {MAX_PER_CALL} transactions at most"),
+                format!("a call can submit {MAX_ITEMS_PER_CALL} transactions at most"),
             ));
         }
 
-        let source = caller.get::<Source>().cloned().unwrap_or_default();
+        let source = caller
+            .get::<TransactionSource>()
+            .cloned()
+            .unwrap_or_default();
         let transactions = transactions.into_iter().map(|bytes| bytes.0).collect();
 
         let results = self.submissions.submit(transactions, source).await;
@@ -114,18 +128,19 @@ impl ChainApiServer for Api {
     }
 
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
 
         let id = TransactionId(id.0);
         let limit = Duration::from_millis(timeout_ms).min(MAX_WAIT_TIMEOUT);
         let mut heights = self.node.ledger.subscribe();
         let reached = async {
             loop {
-                let stored = self.node.mempool.next_stored();
+                let stored = self.node.mempool.wait_for_stored_batch();
                 if let Some((view, _)) = self
                     .node
                     .mempool
-                    .find(&id)
+                    .find_transaction(&id)
                     .filter(|(view, _)| view.stage >= until)
                 {
                     return Some(view);
@@ -138,7 +153,7 @@ impl ChainApiServer for Api {
         };
 
         match tokio::time::timeout(limit, reached).await {
-            Ok(Some(_)) => Ok(self.stage_of(Hex(id.0)).await?.0),
+            Ok(Some(_)) => Ok(self.transaction_view_and_position(Hex(id.0)).await?.0),
             Ok(None) => Err(error(
                 ApiCode::Unavailable,
                 "the validator is shutting down",
@@ -147,7 +162,7 @@ impl ChainApiServer for Api {
                 let now = self
                     .node
                     .mempool
-                    .find(&id)
+                    .find_transaction(&id)
                     .map_or("unknown to this validator".into(), |(view, _)| {
                         format!("{:?}", view.stage).to_lowercase()
                     });
@@ -160,12 +175,12 @@ impl ChainApiServer for Api {
     }
 
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView> {
-        let (view, place) = self.stage_of(id).await?;
-        let Some(place) = place.filter(|place| self.is_readable(place)) else {
+        let (view, place) = self.transaction_view_and_position(id).await?;
+        let Some(place) = place.filter(|place| self.is_receipt_block_readable(place)) else {
             return Ok(view);
         };
 
-        let (transaction, decoded) = self.decode(place).await?;
+        let (transaction, decoded) = self.decode_transaction_at(place).await?;
         Ok(TransactionView {
             transaction,
             decoded: Some(decoded),
@@ -177,9 +192,9 @@ impl ChainApiServer for Api {
         // Read the state before looking for the receipt, so that a transaction that executes
         // between the two reads is not missed.
         let state = self.lookup(id).await?.state;
-        let (code, why) = match self.node.mempool.find(&TransactionId(id.0)) {
-            Some((_, Some(place))) if self.is_readable(&place) => {
-                return Ok(self.decode(place).await?.1);
+        let (code, why) = match self.node.mempool.find_transaction(&TransactionId(id.0)) {
+            Some((_, Some(place))) if self.is_receipt_block_readable(&place) => {
+                return Ok(self.decode_transaction_at(place).await?.1);
             }
             found if found.is_some() || state == TransactionState::Pending => {
                 (ApiCode::Pending, "is pending")
@@ -198,18 +213,22 @@ impl ChainApiServer for Api {
     }
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
         self.run_blocking(move |this| {
             this.node
                 .mempool
                 .lookup(&TransactionId(id.0))
-                .map_err(unreadable)
+                .map_err(state_unavailable_error)
         })
         .await
     }
 
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
-        let prove = move |this: Self| this.prove_order(&TransactionId(id.0)).map_err(unreadable);
+        let prove = move |this: Self| {
+            this.prove_order(&TransactionId(id.0))
+                .map_err(state_unavailable_error)
+        };
         let found = self.run_blocking(prove).await?;
 
         let Some(proof) = found else {
@@ -242,7 +261,10 @@ impl ChainApiServer for Api {
 
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {
         let height = height.unwrap_or(self.node.ledger.heights().executed);
-        let found = self.block_at(height).await.map_err(unreadable)?;
+        let found = self
+            .block_at(height)
+            .await
+            .map_err(state_unavailable_error)?;
         found.ok_or_else(|| {
             error(
                 ApiCode::NotFound,
@@ -252,7 +274,10 @@ impl ChainApiServer for Api {
     }
 
     async fn block_proof(&self, height: u64) -> RpcResult<Bytes> {
-        let found = self.prove_block(height).await.map_err(unreadable)?;
+        let found = self
+            .prove_block(height)
+            .await
+            .map_err(state_unavailable_error)?;
         found.ok_or_else(|| {
             error(
                 ApiCode::NotFound,
@@ -262,10 +287,14 @@ impl ChainApiServer for Api {
     }
 
     async fn blocks(&self, from: u64, limit: u32) -> RpcResult<Vec<BlockView>> {
-        let last = from.saturating_add((limit as usize).min(MAX_PER_CALL) as u64);
+        let last = from.saturating_add((limit as usize).min(MAX_ITEMS_PER_CALL) as u64);
         let mut found = Vec::new();
         for height in from.max(1)..last {
-            match self.block_at(height).await.map_err(unreadable)? {
+            match self
+                .block_at(height)
+                .await
+                .map_err(state_unavailable_error)?
+            {
                 Some(block) => found.push(block),
                 None => break,
             }
@@ -276,7 +305,7 @@ impl ChainApiServer for Api {
     async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView> {
         let read = move |this: Self| {
             this.account_view(&AccountId(id.0), after.map(AssetId))
-                .map_err(unreadable)
+                .map_err(state_unavailable_error)
         };
         self.run_blocking(read).await
     }
@@ -285,7 +314,7 @@ impl ChainApiServer for Api {
         let id = AccountId(id.0);
         self.run_blocking(move |this| {
             this.prove_with_checkpoint(|state| {
-                if state.holdings(&id, None, MAX_PROVEN_HOLDINGS + 1).map_err(unreadable)?.len() > MAX_PROVEN_HOLDINGS {
+                if state.holdings(&id, None, MAX_PROVEN_HOLDINGS + 1).map_err(state_unavailable_error)?.len() > MAX_PROVEN_HOLDINGS {
                     let why = format!(
                         "the account holds more than {MAX_PROVEN_HOLDINGS} assets; use `chain_accountPage` to \
                          prove them in pages"
@@ -293,7 +322,7 @@ impl ChainApiServer for Api {
                     return Err(error(ApiCode::OutOfBounds, why));
                 }
 
-                state.prove(&id).map(|proof| encode(&proof)).map_err(unreadable)
+                state.prove(&id).map(|proof| encode(&proof)).map_err(state_unavailable_error)
             })
         })
         .await
@@ -304,9 +333,11 @@ impl ChainApiServer for Api {
             let proof = state.prove_page(
                 &AccountId(id.0),
                 from.as_ref().map(|from| &from.0),
-                PAGE_ENTRIES,
+                MAX_ENTRIES_PER_PROOF_PAGE,
             );
-            proof.map(|proof| encode(&proof)).map_err(unreadable)
+            proof
+                .map(|proof| encode(&proof))
+                .map_err(state_unavailable_error)
         };
         self.run_blocking(move |this| this.prove_with_checkpoint(prove))
             .await
@@ -324,7 +355,7 @@ impl ChainApiServer for Api {
                     asset.map(AssetId),
                     MAX_PROVEN_HOLDINGS + 1,
                 )
-                .map_err(unreadable)
+                .map_err(state_unavailable_error)
         };
         let holdings = self.run_blocking(read).await?;
         if holdings.len() > MAX_PROVEN_HOLDINGS {
@@ -345,8 +376,10 @@ impl ChainApiServer for Api {
         };
 
         let from = from.map_or([0; 32], |key| key.0);
-        self.run_query(true, move |_| inherited.balances(from).map_err(unreadable))
-            .await
+        self.run_query(true, move |_| {
+            inherited.balances(from).map_err(state_unavailable_error)
+        })
+        .await
     }
 
     async fn inherited_checkpoint(&self) -> RpcResult<Option<Bytes>> {
@@ -368,14 +401,15 @@ impl ChainApiServer for Api {
             state
                 .prove_key(&key.0)
                 .map(|proof| encode(&proof))
-                .map_err(unreadable)
+                .map_err(state_unavailable_error)
         };
         self.run_blocking(move |this| this.prove_with_checkpoint(prove))
             .await
     }
 
     async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
 
         if module == "mall"
             && let Ok(mall::Query::Search(search)) = serde::Deserialize::deserialize(&query)
@@ -386,15 +420,18 @@ impl ChainApiServer for Api {
                     "too many searches are waiting; try again",
                 )
             };
-            let mut index = tokio::time::timeout(SEARCH_WAIT, self.products.clone().lock_owned())
-                .await
-                .map_err(busy)?;
+            let mut index = tokio::time::timeout(
+                PRODUCT_INDEX_LOCK_TIMEOUT,
+                self.products.clone().lock_owned(),
+            )
+            .await
+            .map_err(busy)?;
 
             let find = move |this: Self| {
                 Ok(json!(
                     index
                         .search(&this.node.ledger, &search)
-                        .map_err(unreadable)?
+                        .map_err(state_unavailable_error)?
                 ))
             };
             return self.run_blocking(find).await;
@@ -405,7 +442,7 @@ impl ChainApiServer for Api {
             wmall_chain_runtime::query(&module, query, &this.node.ledger.view()).map_err(|why| {
                 match why {
                     QueryError::Invalid(_) => error(ApiCode::OutOfBounds, why.to_string()),
-                    QueryError::State(why) => unreadable(why),
+                    QueryError::State(why) => state_unavailable_error(why),
                 }
             })
         })
@@ -413,7 +450,8 @@ impl ChainApiServer for Api {
     }
 
     async fn module_parameters(&self) -> RpcResult<Vec<ModuleParameterView>> {
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
 
         let all = self.node.ledger.state().with_next_rules(|state| {
             let (protocol, _) = Reader(state).protocol()?;
@@ -433,13 +471,15 @@ impl ChainApiServer for Api {
                 })
                 .collect()
         });
-        all.map_err(unreadable)
+        all.map_err(state_unavailable_error)
     }
 
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes> {
         let state = self.node.ledger.state();
         let found = match ends {
-            Some(epoch) => state.end_of(Epoch(epoch)).map_err(unreadable)?,
+            Some(epoch) => state
+                .encoded_epoch_end_checkpoint(Epoch(epoch))
+                .map_err(state_unavailable_error)?,
             None => state.stable().map(encode),
         };
 
@@ -452,12 +492,12 @@ impl ChainApiServer for Api {
     }
 
     async fn backlog(&self) -> RpcResult<BacklogView> {
-        self.run_blocking(|this| books::backlog(&this.node.ledger).map_err(unreadable))
+        self.run_blocking(|this| books::backlog(&this.node.ledger).map_err(state_unavailable_error))
             .await
     }
 
     async fn invariants(&self) -> RpcResult<Option<String>> {
-        books::broken_invariant(self.node.ledger.clone()).await
+        books::find_broken_invariant(self.node.ledger.clone()).await
     }
 
     async fn links(&self) -> RpcResult<Vec<LinkView>> {
@@ -465,19 +505,20 @@ impl ChainApiServer for Api {
     }
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
         let state = self.node.ledger.state();
-        let connected = self.node.peers.connected();
+        let connected = self.node.peers.connected_validators();
         let reader = Reader(&*state);
         let (seats, parameters) = reader
             .in_epoch(state.next_block_epoch())
-            .map_err(unreadable)?;
+            .map_err(state_unavailable_error)?;
 
         let mut views = Vec::new();
         for (seat, key) in (0..).zip(&seats.keys) {
             let connected = *key == self.key || connected.contains(key);
-            let address = reader.address(key).map_err(unreadable)?;
-            let skipped = self.node.recent.skipped(key);
+            let address = reader.address(key).map_err(state_unavailable_error)?;
+            let skipped = self.node.recent.skipped_count(key);
             views.push(SeatView {
                 seat,
                 key: Hex(*key),
@@ -500,21 +541,23 @@ impl ChainApiServer for Api {
     }
 
     async fn parameters(&self) -> RpcResult<ParametersView> {
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
         let state = self.node.ledger.state();
         let (_, parameters) = Reader(&*state)
             .in_epoch(state.next_block_epoch())
-            .map_err(unreadable)?;
+            .map_err(state_unavailable_error)?;
         Ok((&parameters).into())
     }
 
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {
-        self.check_state().map_err(unreadable)?;
-        let max = (limit as usize).clamp(1, MAX_PER_CALL);
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
+        let max = (limit as usize).clamp(1, MAX_ITEMS_PER_CALL);
         self.index()?
             .history(&self.node.reader, of, from, max)
             .await
-            .map_err(unreadable)
+            .map_err(state_unavailable_error)
     }
 
     async fn activity(
@@ -523,20 +566,22 @@ impl ChainApiServer for Api {
         filter: ActivityFilter,
         limit: u32,
     ) -> RpcResult<ActivityView> {
-        self.check_state().map_err(unreadable)?;
-        let max = (limit as usize).clamp(1, MAX_PER_CALL);
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
+        let max = (limit as usize).clamp(1, MAX_ITEMS_PER_CALL);
         self.index()?
             .activity(&self.node.reader, of, filter, max)
             .await
-            .map_err(unreadable)
+            .map_err(state_unavailable_error)
     }
 
     async fn holders(&self, asset: u32, after: Option<Hex>) -> RpcResult<HoldersView> {
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
         self.run_blocking(move |this| {
             this.index()?
                 .holders(&this.node.ledger, AssetId(asset), after)
-                .map_err(unreadable)
+                .map_err(state_unavailable_error)
         })
         .await
     }
@@ -579,7 +624,7 @@ impl ChainApiServer for Api {
         check_operator(caller)?;
 
         let by = caller
-            .get::<Source>()
+            .get::<TransactionSource>()
             .and_then(|source| source.0.as_deref())
             .unwrap_or("this machine");
         wmall_runtime::live::change(&key, &value, by).map_err(|refused| {

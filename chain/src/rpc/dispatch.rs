@@ -23,21 +23,21 @@ use wmall_transport::Reservation;
 
 use super::pace::CallLimiter;
 use super::unread::{Client, UnreadResponses};
-use super::{MAX_PER_CALL, error};
+use super::{MAX_ITEMS_PER_CALL, error};
 
 /// Maximum size of a request in bytes: enough for 100 transactions of the maximum size, in base64.
 pub(super) const MAX_REQUEST: usize = 10 << 20;
 const MAX_RESPONSE: usize = 64 << 20;
 const MAX_SUBSCRIPTIONS: u32 = 16;
 /// Time limit of a batch. Calls that have not started by then are rejected.
-const BATCH_TIME: Duration = Duration::from_secs(30);
+const BATCH_TIME_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum length of a request's id in bytes.
-const MAX_ID: usize = 1024;
+const MAX_REQUEST_ID_BYTES: usize = 1024;
 /// How `jsonrpsee` starts a response with a null id.
-const NULL_HEAD: &str = r#"{"jsonrpc":"2.0","id":null"#;
+const NULL_ID_RESPONSE_PREFIX: &str = r#"{"jsonrpc":"2.0","id":null"#;
 
 /// The names of each method's parameters.
-static PARAMETERS: LazyLock<BTreeMap<String, Vec<String>>> = LazyLock::new(|| {
+static PARAMETER_NAMES_BY_METHOD: LazyLock<BTreeMap<String, Vec<String>>> = LazyLock::new(|| {
     let name = |item: &serde_json::Value| item["name"].as_str().unwrap_or_default().to_string();
     let document = wmall_chain_api::openrpc();
     let methods = document["methods"].as_array().into_iter().flatten();
@@ -73,8 +73,8 @@ fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<&'de RawValue>, 
 }
 
 /// Replaces a response's null id with the request's id.
-fn with_id(response: &RawValue, id: &str) -> String {
-    let rest = response.get().strip_prefix(NULL_HEAD);
+fn response_with_id(response: &RawValue, id: &str) -> String {
+    let rest = response.get().strip_prefix(NULL_ID_RESPONSE_PREFIX);
     rest.map_or_else(
         || response.get().into(),
         |rest| [r#"{"jsonrpc":"2.0","id":"#, id, rest].concat(),
@@ -82,7 +82,7 @@ fn with_id(response: &RawValue, id: &str) -> String {
 }
 
 pub(super) fn error_response(id: &str, why: impl Into<ErrorObjectOwned>) -> String {
-    with_id(MethodResponse::error(Id::Null, why.into()).as_json(), id)
+    response_with_id(MethodResponse::error(Id::Null, why.into()).as_json(), id)
 }
 
 /// Rejects a named parameter that the method does not have. Names may also be in camel case.
@@ -92,7 +92,7 @@ fn check_parameter_names(
 ) -> Result<(), ErrorObjectOwned> {
     let named = parameters
         .and_then(|raw| serde_json::from_str::<BTreeMap<String, IgnoredAny>>(raw.get()).ok());
-    let Some((named, known)) = named.zip(PARAMETERS.get(method)) else {
+    let Some((named, known)) = named.zip(PARAMETER_NAMES_BY_METHOD.get(method)) else {
         return Ok(());
     };
 
@@ -144,7 +144,7 @@ impl Dispatcher {
     }
 
     /// Charges a response to the client's budget for unread responses, and returns it for sending.
-    pub(super) fn charged(&self, text: String) -> String {
+    pub(super) fn charge_to_response_budget(&self, text: String) -> String {
         self.unread.charge(text.len());
         text
     }
@@ -160,7 +160,7 @@ impl Dispatcher {
         caller: &Extensions,
         stream: Option<&mut Option<Notifications>>,
     ) -> Option<String> {
-        let memory = self.pace.admit(message.len());
+        let memory = self.pace.reserve_request_memory(message.len());
         let busy = memory.is_none().then(|| {
             error(
                 ApiCode::Unavailable,
@@ -169,26 +169,28 @@ impl Dispatcher {
         });
 
         let Ok(message) = serde_json::from_slice::<&RawValue>(message) else {
-            return Some(self.charged(error_response("null", ErrorCode::ParseError)));
+            return Some(
+                self.charge_to_response_budget(error_response("null", ErrorCode::ParseError)),
+            );
         };
         let Ok(batch) = serde_json::from_str::<Vec<&RawValue>>(message.get()) else {
             let reply = self.reply(message, caller, busy, stream).await?;
-            return Some(self.charged(reply.text));
+            return Some(self.charge_to_response_budget(reply.text));
         };
 
-        if !(1..=MAX_PER_CALL).contains(&batch.len()) {
+        if !(1..=MAX_ITEMS_PER_CALL).contains(&batch.len()) {
             let why = if batch.is_empty() {
                 ErrorCode::InvalidRequest.into()
             } else {
-                reject_too_big_batch_request(MAX_PER_CALL)
+                reject_too_big_batch_request(MAX_ITEMS_PER_CALL)
             };
-            return Some(self.charged(error_response("null", why)));
+            return Some(self.charge_to_response_budget(error_response("null", why)));
         }
 
         let mut replies = Vec::<Reply>::new();
         let started = Instant::now();
         for call in batch {
-            let is_over = started.elapsed() > BATCH_TIME
+            let is_over = started.elapsed() > BATCH_TIME_LIMIT
                 || replies.iter().map(|reply| reply.text.len()).sum::<usize>() > MAX_RESPONSE / 2;
             let over = is_over.then(|| {
                 error(
@@ -200,7 +202,8 @@ impl Dispatcher {
         }
 
         let texts: Vec<&str> = replies.iter().map(|reply| reply.text.as_str()).collect();
-        (!texts.is_empty()).then(|| self.charged(format!("[{}]", texts.join(","))))
+        (!texts.is_empty())
+            .then(|| self.charge_to_response_budget(format!("[{}]", texts.join(","))))
     }
 
     /// Runs one call and returns its response. If `rejection` is set, responds with that error
@@ -219,8 +222,9 @@ impl Dispatcher {
         };
 
         // An id must be a string, a number or null.
-        let is_id =
-            |id: &RawValue| id.get().len() <= MAX_ID && !id.get().starts_with(['[', '{', 't', 'f']);
+        let is_id = |id: &RawValue| {
+            id.get().len() <= MAX_REQUEST_ID_BYTES && !id.get().starts_with(['[', '{', 't', 'f'])
+        };
         let envelope = serde_json::from_str::<Envelope>(call.get()).ok();
         let Some(Envelope {
             jsonrpc,
@@ -265,7 +269,7 @@ impl Dispatcher {
 
         Some(match self.pace.run(method, call).await {
             Ok((response, memory)) => Reply {
-                text: with_id(response.as_json(), id?),
+                text: response_with_id(response.as_json(), id?),
                 _memory: memory,
             },
             Err(why) => failed(id?, error(ApiCode::Unavailable, why)),

@@ -38,7 +38,7 @@ use crate::archive::ArchiveStatus;
 use crate::clock::Clock;
 use crate::config::RawConfig;
 use crate::execution::RecentBlocks;
-use crate::index::{Index, ProductIndex, ReceiptPosition, transactions};
+use crate::index::{Index, ProductIndex, ReceiptPosition, executed_transactions};
 use crate::mempool::Mempool;
 use crate::network::Peers;
 use crate::status::ConsensusStatus;
@@ -54,13 +54,13 @@ pub(crate) use serve::MAX_CONNECTIONS;
 pub(crate) use serve::serve;
 
 /// Maximum number of transactions, blocks or history entries in one call.
-const MAX_PER_CALL: usize = 100;
+const MAX_ITEMS_PER_CALL: usize = 100;
 /// Maximum number of holdings in one response.
 const MAX_HOLDINGS_PER_PAGE: usize = 1000;
 /// Maximum number of holdings in a proof of a whole account.
 const MAX_PROVEN_HOLDINGS: usize = 10_000;
 /// Maximum number of account entries in one page of a paged proof.
-const PAGE_ENTRIES: usize = 4096;
+const MAX_ENTRIES_PER_PROOF_PAGE: usize = 4096;
 
 /// The parts of the validator that the RPC server uses. It modifies only the mempool.
 pub(crate) struct RpcHandles {
@@ -86,7 +86,7 @@ pub(crate) struct Api {
     /// This validator's announcement of its newest protocol version.
     support: Support,
     node: Arc<RpcHandles>,
-    submissions: Arc<submissions::Submissions>,
+    submissions: Arc<submissions::SubmissionCombiner>,
     /// Since when transactions have been waiting without a new block.
     stalled_since: Arc<Mutex<Option<Instant>>>,
     /// Limits how many worker threads all subscriptions use together. Subscriptions run in their
@@ -103,11 +103,11 @@ fn error(code: ApiCode, why: impl Into<String>) -> ErrorObjectOwned {
     ErrorObjectOwned::owned(code as i32, why, None::<()>)
 }
 
-fn rejected(why: impl ToString) -> ErrorObjectOwned {
+fn out_of_bounds_error(why: impl ToString) -> ErrorObjectOwned {
     error(ApiCode::OutOfBounds, why.to_string())
 }
 
-fn unreadable(why: StateError) -> ErrorObjectOwned {
+fn state_unavailable_error(why: StateError) -> ErrorObjectOwned {
     error(ApiCode::Unavailable, why.to_string())
 }
 
@@ -124,7 +124,7 @@ impl Api {
         let subscribers = WorkerShare::new_for_client();
         let products = Arc::new(ProductIndex::new(&handles.ledger.directory).into());
         let submissions =
-            submissions::Submissions::new(handles.mempool.clone(), handles.workers.clone());
+            submissions::SubmissionCombiner::new(handles.mempool.clone(), handles.workers.clone());
         let node = Arc::new(handles);
         let stalled_since = Arc::default();
 
@@ -149,7 +149,7 @@ impl Api {
     }
 
     pub(crate) fn clock_off_by_ms(&self) -> u64 {
-        self.node.clock.off_by_ms()
+        self.node.clock.wall_clock_offset_ms()
     }
 
     /// Whether executable transactions are waiting for a block. Transactions that wait for a missing nonce do
@@ -159,16 +159,16 @@ impl Api {
     }
 
     /// Returns the size of the peer socket's smaller buffer, in bytes, as granted by the operating system.
-    pub(crate) fn buffer_bytes(&self) -> u64 {
-        self.node.peers.buffer_bytes()
+    pub(crate) fn socket_buffer_bytes(&self) -> u64 {
+        self.node.peers.socket_buffer_bytes()
     }
 
     /// Returns the name, current length and capacity of each of the validator's queues.
-    pub(crate) fn queues(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
+    pub(crate) fn queue_usage(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
         let pool = self.node.mempool.usage();
         self.node
             .peers
-            .queues()
+            .engine_queue_usage()
             .into_iter()
             .chain([("transactions", pool.0, pool.1)])
     }
@@ -185,7 +185,10 @@ impl Api {
 
     /// Returns the encoded transaction of the receipt at `place`, if it has one, and a JSON view of
     /// the transaction and the receipt.
-    async fn decode(&self, place: ReceiptPosition) -> RpcResult<(Option<Bytes>, DecodedView)> {
+    async fn decode_transaction_at(
+        &self,
+        place: ReceiptPosition,
+    ) -> RpcResult<(Option<Bytes>, DecodedView)> {
         let missing = move || {
             StateError(format!(
                 "block {} is not available on this validator",
@@ -202,7 +205,7 @@ impl Api {
         let decode = move || {
             let block = block?;
             let at = place.index as usize;
-            let transaction = transactions(&block)?.into_iter().nth(at);
+            let transaction = executed_transactions(&block)?.into_iter().nth(at);
             let decoded = DecodedView::new(
                 transaction.as_ref(),
                 block.receipts.get(at).ok_or_else(missing)?,
@@ -212,13 +215,13 @@ impl Api {
                 decoded,
             ))
         };
-        self.run_blocking(move |_| decode().map_err(unreadable))
+        self.run_blocking(move |_| decode().map_err(state_unavailable_error))
             .await
     }
 
     /// Fails if the chain has forked or this validator has diverged from the quorum, since its responses
     /// would then be wrong.
-    fn check_state(&self) -> Result<(), StateError> {
+    fn check_not_forked_or_diverged(&self) -> Result<(), StateError> {
         if let Some(fork) = self.node.ledger.fork() {
             return Err(StateError(format!("the chain has forked: {fork}")));
         }
@@ -233,7 +236,7 @@ impl Api {
     }
 
     async fn block_at(&self, height: u64) -> Result<Option<BlockView>, StateError> {
-        self.check_state()?;
+        self.check_not_forked_or_diverged()?;
         let stable = self.node.ledger.heights().stable;
         let Some(block) = self.node.reader.read_block(Sequence(height)).await? else {
             return Ok(None);
@@ -287,7 +290,7 @@ impl Api {
         id: &AccountId,
         after: Option<AssetId>,
     ) -> Result<AccountView, StateError> {
-        self.check_state()?;
+        self.check_not_forked_or_diverged()?;
         let state = self.node.ledger.state();
         let account = Reader(&*state).account(id)?;
         let nonce = |lane| {

@@ -9,13 +9,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use wmall_transport::Reservation;
 
-use super::counted::CountedCalls;
-use super::unread::{Client, OVER_BUDGET, UnreadResponses};
+use super::counted::RpcCallMetrics;
+use super::unread::{Client, OVER_BUDGET_MESSAGE, UnreadResponses};
 use crate::workers::WorkerShare;
 
 /// Rate limit of one connection: the sustained rate in calls per second, and the burst size in calls.
-const RATE: u32 = 2_000;
-const BURST: u32 = 2_000;
+const MAX_CALLS_PER_SECOND: u32 = 2_000;
+const MAX_BURST_CALLS: u32 = 2_000;
 /// Memory budgets for requests in flight, in KiB: per connection, and for all connections. Each call counts
 /// as at least 1 KiB.
 const CONNECTION_BUDGET_KIB: usize = 32 << 10;
@@ -37,7 +37,7 @@ const LARGE_RESPONSE_METHODS: [&str; 12] = [
 ];
 /// Name of the method that submits transactions. Once it has run, its response is sent even if the
 /// response budget is exhausted, because the client must learn which transactions were accepted.
-const SUBMIT: &str = "chain_submit";
+const SUBMIT_METHOD: &str = "chain_submit";
 /// Maximum number of concurrent `chain_submit` calls on one connection.
 const MAX_CONCURRENT_SUBMITS: usize = 16;
 /// Responses up to this many bytes are sent even if the budget is exhausted.
@@ -56,12 +56,12 @@ impl RequestBudget {
 /// The rate limiter and the budgets of one connection.
 pub(super) struct CallLimiter {
     /// State of the rate limiter. Each call moves this time forward by `1 / RATE` seconds, and
-    /// calls are delayed once it is more than `BURST` calls ahead of the present.
+    /// calls are delayed once it is more than `MAX_BURST_CALLS` calls ahead of the present.
     busy_until: Mutex<Instant>,
     connection_budget: Arc<Semaphore>,
     global_budget: RequestBudget,
     share: WorkerShare,
-    calls: Arc<CountedCalls>,
+    calls: Arc<RpcCallMetrics>,
     unread: Arc<UnreadResponses>,
     submitting: Arc<Semaphore>,
 }
@@ -69,7 +69,7 @@ pub(super) struct CallLimiter {
 impl CallLimiter {
     pub(super) fn new(
         all: &RequestBudget,
-        calls: Arc<CountedCalls>,
+        calls: Arc<RpcCallMetrics>,
         unread: Arc<UnreadResponses>,
     ) -> Self {
         let busy_until = Mutex::new(Instant::now());
@@ -93,13 +93,13 @@ impl CallLimiter {
             .busy_until
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        *busy_until = (*busy_until).max(now) + Duration::from_secs(1) / RATE;
-        *busy_until - Duration::from_secs(1) * BURST / RATE
+        *busy_until = (*busy_until).max(now) + Duration::from_secs(1) / MAX_CALLS_PER_SECOND;
+        *busy_until - Duration::from_secs(1) * MAX_BURST_CALLS / MAX_CALLS_PER_SECOND
     }
 
     /// Reserves memory for a message of `bytes` bytes until the permits are dropped. Returns `None`
     /// if a budget is exhausted.
-    pub(super) fn admit(&self, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
+    pub(super) fn reserve_request_memory(&self, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
         let take = |budget: &Arc<Semaphore>| {
             budget
                 .clone()
@@ -132,9 +132,9 @@ impl CallLimiter {
             }
 
             let is_large = LARGE_RESPONSE_METHODS.contains(&method);
-            let is_submit = method == SUBMIT;
+            let is_submit = method == SUBMIT_METHOD;
             let _building = if is_large {
-                Some(unread.turn_to_build().await)
+                Some(unread.acquire_large_response_permits().await)
             } else {
                 None
             };
@@ -145,7 +145,9 @@ impl CallLimiter {
             };
             if is_large || is_submit {
                 // Reject the call before it does any work if not even a short response would fit.
-                unread.reserve(SHORT_RESPONSE_BYTES).ok_or(OVER_BUDGET)?;
+                unread
+                    .reserve(SHORT_RESPONSE_BYTES)
+                    .ok_or(OVER_BUDGET_MESSAGE)?;
             }
 
             let response = share.scope(call).await;
@@ -154,7 +156,7 @@ impl CallLimiter {
             Ok((
                 response,
                 may_reject
-                    .then(|| unread.reserve(length).ok_or(OVER_BUDGET))
+                    .then(|| unread.reserve(length).ok_or(OVER_BUDGET_MESSAGE))
                     .transpose()?,
             ))
         };
@@ -181,17 +183,17 @@ mod tests {
 
     #[tokio::test]
     async fn rate_limit_delays_calls_and_recovers_when_idle() {
-        let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
+        let calls = RpcCallMetrics::new(&Metrics::default(), &Methods::new()).unwrap();
         let pace = CallLimiter::new(
             &RequestBudget::new(),
             Arc::new(calls),
-            ResponseBudget::new().connection(),
+            ResponseBudget::new().register_connection(),
         );
 
         let now = Instant::now();
-        assert!((0..BURST).all(|_| pace.schedule_call(now) <= now));
+        assert!((0..MAX_BURST_CALLS).all(|_| pace.schedule_call(now) <= now));
 
-        for _ in 1..RATE / 10 {
+        for _ in 1..MAX_CALLS_PER_SECOND / 10 {
             pace.schedule_call(now);
         }
         assert_eq!(pace.schedule_call(now) - now, Duration::from_millis(100));

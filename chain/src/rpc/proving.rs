@@ -9,7 +9,7 @@ use wmall_ledger::{
 };
 use wmall_rbft::Sequence;
 
-use super::{Api, error, unreadable};
+use super::{Api, error, state_unavailable_error};
 use crate::index::ReceiptPosition;
 use crate::storage::state::LedgerState;
 
@@ -72,8 +72,12 @@ impl Api {
     /// Returns `None` once a stable checkpoint covers the block, since that gives a stronger proof, and if
     /// the block was obtained by catching up.
     pub(super) fn prove_order(&self, id: &TransactionId) -> Result<Option<Bytes>, StateError> {
-        let place = self.node.mempool.find(id).and_then(|(_, place)| place);
-        let committed = place.and_then(|place| self.node.recent.committed(place.height));
+        let place = self
+            .node
+            .mempool
+            .find_transaction(id)
+            .and_then(|(_, place)| place);
+        let committed = place.and_then(|place| self.node.recent.commit_certificate(place.height));
         let Some((place, committed)) = place.zip(committed) else {
             return Ok(None);
         };
@@ -128,7 +132,8 @@ impl Api {
         &self,
         prove: impl FnOnce(&LedgerState) -> RpcResult<Vec<u8>>,
     ) -> RpcResult<ProofView> {
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
         let state = self.node.ledger.state();
         if state.is_past_stable() {
             let why = "this validator is catching up; use another validator";

@@ -23,8 +23,8 @@ use wmall_ledger::{
 };
 use wmall_rbft::Sequence;
 
-use super::{Api, error, rejected, unreadable};
-use crate::index::transactions;
+use super::{Api, error, out_of_bounds_error, state_unavailable_error};
+use crate::index::executed_transactions;
 
 /// The RPC API as seen by one caller with a restricted role.
 pub(super) struct RestrictedApi {
@@ -35,15 +35,15 @@ pub(super) struct RestrictedApi {
     is_visitor: bool,
 }
 
-fn denied() -> ErrorObjectOwned {
+fn role_denied_error() -> ErrorObjectOwned {
     error(
         ApiCode::Denied,
         "this token's role may not see that; ask the validator's operator for another token",
     )
 }
 
-fn require(is_allowed: bool) -> RpcResult<()> {
-    is_allowed.then_some(()).ok_or_else(denied)
+fn deny_unless(is_allowed: bool) -> RpcResult<()> {
+    is_allowed.then_some(()).ok_or_else(role_denied_error)
 }
 
 /// Returns the method table for a call whose method name has the form `METHOD@ACCOUNT`.
@@ -55,11 +55,11 @@ pub(super) async fn methods_on_behalf_of(
     caller: &Extensions,
     account: &str,
 ) -> RpcResult<jsonrpsee::Methods> {
-    let api = caller.get::<Api>().ok_or_else(denied)?.clone();
+    let api = caller.get::<Api>().ok_or_else(role_denied_error)?.clone();
     let role = if account.is_empty() {
         TokenRole::Visitor
     } else {
-        TokenRole::Staff(account.parse().map_err(rejected)?)
+        TokenRole::Staff(account.parse().map_err(out_of_bounds_error)?)
     };
     Ok(RestrictedApi::new(api, role, None).await?.into_rpc().into())
 }
@@ -74,7 +74,7 @@ fn session_account(api: &Api, proof: &str) -> RpcResult<Option<AccountId>> {
     let fresh = Account::new(key);
     let stored = Reader(&*api.node.ledger.state())
         .account(fresh.id())
-        .map_err(unreadable)?;
+        .map_err(state_unavailable_error)?;
     let is_holder = stored.is_none_or(|account| account.allows([&key].into_iter()));
     Ok(is_holder.then_some(*fresh.id()))
 }
@@ -107,7 +107,7 @@ impl RestrictedApi {
         };
 
         let read = move |api: Api| {
-            offices(Reader(&*api.node.ledger.state()), &account).map_err(unreadable)
+            offices(Reader(&*api.node.ledger.state()), &account).map_err(state_unavailable_error)
         };
         let Offices { merchants, governs } = if matches!(role, TokenRole::Staff(_)) {
             api.run_blocking(read).await?
@@ -127,14 +127,16 @@ impl RestrictedApi {
     }
 
     /// Requires the right to see an account. The council's keys and nonces are public.
-    fn check_account(&self, Hex(id): Hex) -> RpcResult<()> {
-        require(AccountId(id) == council() || self.viewer.may_see(Audience::Account(AccountId(id))))
+    fn check_may_see_account(&self, Hex(id): Hex) -> RpcResult<()> {
+        deny_unless(
+            AccountId(id) == council() || self.viewer.may_see(Audience::Account(AccountId(id))),
+        )
     }
 
     /// Requires the right to simulate a transaction. Simulation verifies no signatures, so without
     /// this check it would reveal the balances of any sender or fee payer.
     async fn check_may_simulate(&self, transaction: &Bytes) -> RpcResult<()> {
-        let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
+        let Transaction { unsigned, .. } = decode(&transaction.0).map_err(out_of_bounds_error)?;
         let is_own = |id: AccountId| {
             self.viewer.accounts.contains(&id) || id == council() && self.viewer.governs
         };
@@ -144,7 +146,7 @@ impl RestrictedApi {
             return Ok(());
         }
 
-        let own = *self.viewer.accounts.first().ok_or_else(denied)?;
+        let own = *self.viewer.accounts.first().ok_or_else(role_denied_error)?;
         let check = move |api: Api| {
             let state = api.node.ledger.state();
             let state = Reader(&*state);
@@ -159,55 +161,59 @@ impl RestrictedApi {
                         || state.seats()?.key_of(&own).is_some());
                 Ok(proposes && pays || sends && state.parameters()?.fees.fee(1, 1) == 0)
             };
-            require(may().map_err(unreadable)?)
+            deny_unless(may().map_err(state_unavailable_error)?)
         };
         self.api.run_blocking(check).await
     }
 
     /// Requires the transaction to be an enrolment, payment or vote sent by the caller's session.
     fn check_session_action(&self, transaction: &Bytes) -> RpcResult<()> {
-        let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
-        require(
+        let Transaction { unsigned, .. } = decode(&transaction.0).map_err(out_of_bounds_error)?;
+        deny_unless(
             self.viewer.accounts.contains(&unsigned.sender)
                 && credentials::is_of_session(&unsigned.body),
         )
     }
 
-    fn check_subject(&self, of: &Subject) -> RpcResult<()> {
+    fn check_may_see_history(&self, of: &Subject) -> RpcResult<()> {
         match of {
             Subject::Account(id) | Subject::Scheduled(id) => {
-                require(self.viewer.accounts.contains(&AccountId(id.0)))
+                deny_unless(self.viewer.accounts.contains(&AccountId(id.0)))
             }
-            Subject::Topic(_) => Err(denied()),
+            Subject::Topic(_) => Err(role_denied_error()),
         }
     }
 
     /// Requires the right to see the whole of an executed transaction.
-    async fn check_transaction(&self, id: Hex) -> RpcResult<()> {
+    async fn check_may_see_transaction(&self, id: Hex) -> RpcResult<()> {
         let place = self
             .api
             .node
             .mempool
-            .find(&TransactionId(id.0))
+            .find_transaction(&TransactionId(id.0))
             .and_then(|(_, place)| place)
-            .ok_or_else(denied)?;
+            .ok_or_else(role_denied_error)?;
 
         let mut heights = self.api.node.ledger.subscribe();
-        drop(heights.wait_for(|_| self.api.is_readable(&place)).await);
+        drop(
+            heights
+                .wait_for(|_| self.api.is_receipt_block_readable(&place))
+                .await,
+        );
         let block = self
             .api
             .node
             .reader
             .read_block(Sequence(place.height))
             .await
-            .map_err(unreadable)?;
-        let block = block.ok_or_else(denied)?;
+            .map_err(state_unavailable_error)?;
+        let block = block.ok_or_else(role_denied_error)?;
 
         let viewer = self.viewer.clone();
         let at = place.index as usize;
         let check = move |_| {
-            let all = transactions(&block).map_err(unreadable)?;
-            require(
+            let all = executed_transactions(&block).map_err(state_unavailable_error)?;
+            deny_unless(
                 viewer.sight(
                     all.get(at).map(|found| &found.unsigned),
                     block.receipts.get(at),
@@ -221,7 +227,7 @@ impl RestrictedApi {
     /// of it.
     async fn authorize_view(&self, view: TransactionView) -> RpcResult<TransactionView> {
         if view.height.is_some() {
-            self.check_transaction(view.id).await?;
+            self.check_may_see_transaction(view.id).await?;
         }
         Ok(view)
     }
@@ -281,7 +287,7 @@ impl ChainApiServer for RestrictedApi {
         caller: &Extensions,
         transactions: Vec<Bytes>,
     ) -> RpcResult<Vec<Submitted>> {
-        require(!self.viewer.accounts.is_empty())?;
+        deny_unless(!self.viewer.accounts.is_empty())?;
         if self.is_visitor {
             transactions
                 .iter()
@@ -302,7 +308,7 @@ impl ChainApiServer for RestrictedApi {
 
     async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
         let view = self.api.receipt(id).await?;
-        self.check_transaction(id).await.map(|()| view)
+        self.check_may_see_transaction(id).await.map(|()| view)
     }
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
@@ -316,7 +322,7 @@ impl ChainApiServer for RestrictedApi {
 
     /// Always denied, because the proof contains the whole batch.
     async fn order_proof(&self, _: Hex) -> RpcResult<Bytes> {
-        Err(denied())
+        Err(role_denied_error())
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
@@ -338,7 +344,7 @@ impl ChainApiServer for RestrictedApi {
     }
 
     async fn block_proof(&self, _: u64) -> RpcResult<Bytes> {
-        Err(denied())
+        Err(role_denied_error())
     }
 
     async fn blocks(&self, from: u64, limit: u32) -> RpcResult<Vec<BlockView>> {
@@ -346,28 +352,30 @@ impl ChainApiServer for RestrictedApi {
     }
 
     async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView> {
-        self.check_account(id)?;
+        self.check_may_see_account(id)?;
         self.api.account(id, after).await
     }
 
     async fn account_proof(&self, id: Hex) -> RpcResult<ProofView> {
-        self.check_account(id)?;
+        self.check_may_see_account(id)?;
         self.api.account_proof(id).await
     }
 
     async fn account_page(&self, id: Hex, from: Option<Hex>) -> RpcResult<ProofView> {
-        self.check_account(id)?;
-        require(from.is_none_or(|from| AccountId(from.0).prefix() == AccountId(id.0).prefix()))?;
+        self.check_may_see_account(id)?;
+        deny_unless(
+            from.is_none_or(|from| AccountId(from.0).prefix() == AccountId(id.0).prefix()),
+        )?;
         self.api.account_page(id, from).await
     }
 
     async fn inherited_holdings(&self, id: Hex, asset: Option<u32>) -> RpcResult<Vec<Bytes>> {
-        self.check_account(id)?;
+        self.check_may_see_account(id)?;
         self.api.inherited_holdings(id, asset).await
     }
 
     async fn inherited_balances(&self, _: Option<Hex>) -> RpcResult<InheritedBalancesView> {
-        Err(denied())
+        Err(role_denied_error())
     }
 
     async fn inherited_checkpoint(&self) -> RpcResult<Option<Bytes>> {
@@ -375,7 +383,7 @@ impl ChainApiServer for RestrictedApi {
     }
 
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
-        self.check_account(id)?;
+        self.check_may_see_account(id)?;
         self.api.entry_proof(id, asset).await
     }
 
@@ -384,15 +392,15 @@ impl ChainApiServer for RestrictedApi {
         let check = move |api: Api| {
             viewer
                 .may_prove(&key.0, Reader(&*api.node.ledger.state()))
-                .map_err(unreadable)
+                .map_err(state_unavailable_error)
         };
-        require(self.api.run_blocking(check).await?)?;
+        deny_unless(self.api.run_blocking(check).await?)?;
         self.api.state_proof(key).await
     }
 
     async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
         // An invalid query is passed on, so that the caller gets its error message.
-        require(
+        deny_unless(
             audience_of_query(&module, &query).is_none_or(|audience| self.viewer.may_see(audience)),
         )?;
         self.api.query(module, query).await
@@ -411,7 +419,7 @@ impl ChainApiServer for RestrictedApi {
     }
 
     async fn invariants(&self) -> RpcResult<Option<String>> {
-        Err(denied())
+        Err(role_denied_error())
     }
 
     async fn links(&self) -> RpcResult<Vec<LinkView>> {
@@ -427,7 +435,7 @@ impl ChainApiServer for RestrictedApi {
     }
 
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {
-        self.check_subject(&of)?;
+        self.check_may_see_history(&of)?;
         let HistoryView { entries, next } = self.api.history(of, from, limit).await?;
         Ok(HistoryView {
             entries: entries
@@ -447,11 +455,11 @@ impl ChainApiServer for RestrictedApi {
         let audience = move |api: Api| match of {
             Feed::Account(id) => Ok(Audience::Account(AccountId(id.0))),
             Feed::Supply(id) => audience_of_supply(AssetId(id), Reader(&*api.node.ledger.state()))
-                .map_err(unreadable),
+                .map_err(state_unavailable_error),
             Feed::Rates(_) => Ok(Audience::Everyone),
             _ => Ok(Audience::Auditors),
         };
-        require(self.viewer.may_see(self.api.run_blocking(audience).await?))?;
+        deny_unless(self.viewer.may_see(self.api.run_blocking(audience).await?))?;
 
         let mut page = self.api.activity(of, filter, limit).await?;
         for entry in &mut page.entries {
@@ -463,10 +471,10 @@ impl ChainApiServer for RestrictedApi {
                 // someone else.
                 let converted = |event| match event {
                     LedgerEvent::Burn { asset, .. } => Some(asset),
-                    _ => crate::index::feeds::basket_move(&event),
+                    _ => crate::index::feeds::asset_of_basket_transfer(&event),
                 };
                 let mut sales = decode::<Receipt>(&entry.receipt.0)
-                    .map_err(rejected)?
+                    .map_err(out_of_bounds_error)?
                     .events;
                 sales.retain(|event| {
                     !part.events.contains(event)
@@ -485,7 +493,7 @@ impl ChainApiServer for RestrictedApi {
     }
 
     async fn holders(&self, _: u32, _: Option<Hex>) -> RpcResult<HoldersView> {
-        Err(denied())
+        Err(role_denied_error())
     }
 
     async fn genesis(&self) -> RpcResult<Bytes> {
@@ -493,11 +501,11 @@ impl ChainApiServer for RestrictedApi {
     }
 
     async fn report(&self, _: &Extensions) -> RpcResult<ReportView> {
-        Err(denied())
+        Err(role_denied_error())
     }
 
     async fn change_setting(&self, _: &Extensions, _: String, _: String) -> RpcResult<()> {
-        Err(denied())
+        Err(role_denied_error())
     }
 
     async fn discover(&self) -> RpcResult<Value> {
@@ -510,7 +518,7 @@ impl ChainApiServer for RestrictedApi {
         of: Subject,
         from: PlaceView,
     ) -> SubscriptionResult {
-        if let Err(why) = self.check_subject(&of) {
+        if let Err(why) = self.check_may_see_history(&of) {
             pending.reject(why).await;
             return Ok(());
         }

@@ -28,7 +28,7 @@ use wmall_runtime::Shutdown;
 use wmall_runtime::metrics::Metrics;
 
 use super::access::{Access, Operator};
-use super::counted::CountedCalls;
+use super::counted::RpcCallMetrics;
 use super::dispatch::{Dispatcher, MAX_REQUEST};
 use super::origin::Origin;
 use super::pace::{CallLimiter, RequestBudget};
@@ -37,7 +37,7 @@ use super::unread::{MeteredStream, ResponseBudget, UnreadResponses};
 use super::{Api, websocket};
 use crate::config::RpcConfig;
 use crate::error::RunError;
-use crate::mempool::Source;
+use crate::mempool::TransactionSource;
 
 pub(crate) const MAX_CONNECTIONS: usize = 256;
 const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,7 +59,7 @@ struct Endpoint {
     shutdown: Shutdown,
     allowed_origins: Arc<[String]>,
     request_budget: RequestBudget,
-    calls: Arc<CountedCalls>,
+    calls: Arc<RpcCallMetrics>,
 }
 
 /// Binds the RPC listener, and spawns a task that serves it until shutdown.
@@ -88,7 +88,7 @@ pub(crate) async fn serve(
     let listener = bound.map_err(|source| RunError::Endpoint { address, source })?;
 
     let methods: Methods = api.clone().into_rpc().into();
-    let calls = Arc::new(CountedCalls::new(metrics, &methods)?);
+    let calls = Arc::new(RpcCallMetrics::new(metrics, &methods)?);
     let budget = Arc::new(ResponseBudget::new());
     let access = access.map(Arc::new);
     let allowed_origins = config.allowed_origins.clone().into();
@@ -153,7 +153,7 @@ impl Endpoint {
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         slot: OwnedSemaphorePermit,
     ) {
-        let unread = self.budget.connection();
+        let unread = self.budget.register_connection();
         let stream = MeteredStream {
             stream,
             unread: unread.clone(),
@@ -249,10 +249,10 @@ impl Connection {
                 Ok(caller) if is_upgrade_request(&request) => {
                     return Ok(self.upgrade(request, caller));
                 }
-                Ok(caller) => self.post(request, &caller).await,
+                Ok(caller) => self.handle_post(request, &caller).await,
                 Err((status, why)) => {
                     self.refusal.notify_one();
-                    refused(status, why)
+                    http_error_response(status, why)
                 }
             }
         };
@@ -288,11 +288,17 @@ impl Connection {
         }
 
         let admitted = match &self.endpoint.access {
-            Some(access) => access.admit(authorization.map(str::as_bytes)).await,
+            Some(access) => {
+                access
+                    .authenticate_token(authorization.map(str::as_bytes))
+                    .await
+            }
             // Without tokens the server accepts only local clients. A local program gets operator
             // rights, because it could obtain the same information by other means.
-            None if origin == Origin::Program => Some((Source::default(), TokenRole::Operator)),
-            None => Some((Source::default(), TokenRole::Auditor)),
+            None if origin == Origin::Program => {
+                Some((TransactionSource::default(), TokenRole::Operator))
+            }
+            None => Some((TransactionSource::default(), TokenRole::Auditor)),
         };
         let why = "a valid token is required: send the header `authorization: Bearer TOKEN`";
         let (source, role) = admitted.ok_or((StatusCode::UNAUTHORIZED, why))?;
@@ -331,7 +337,11 @@ impl Connection {
         Ok(caller)
     }
 
-    async fn post(&self, request: HttpRequest<Incoming>, caller: &Extensions) -> HttpResponse {
+    async fn handle_post(
+        &self,
+        request: HttpRequest<Incoming>,
+        caller: &Extensions,
+    ) -> HttpResponse {
         if request.method() != Method::POST {
             return response::method_not_allowed();
         }
@@ -357,7 +367,7 @@ impl Connection {
         let accepted = match handshake.receive_request(&request) {
             Ok(accepted) => accepted.map(|()| HttpBody::empty()),
             Err(why) => {
-                return refused(
+                return http_error_response(
                     StatusCode::BAD_REQUEST,
                     &format!("invalid WebSocket handshake: {why}"),
                 );
@@ -389,7 +399,7 @@ fn no_content() -> HttpResponse {
     response
 }
 
-fn refused(status: StatusCode, why: &str) -> HttpResponse {
+fn http_error_response(status: StatusCode, why: &str) -> HttpResponse {
     let mut response = HttpResponse::new(HttpBody::from(format!("{why}\n")));
     *response.status_mut() = status;
     response

@@ -6,7 +6,7 @@ use wmall_chain_runtime::{Modules, explain};
 use wmall_ledger::{FEE_TOO_LOW, Reader, Simulated, Skipped, Transaction, simulate};
 use wmall_rbft::{Checker, PublicKey, Signature};
 
-use super::{Api, rejected, unreadable};
+use super::{Api, out_of_bounds_error, state_unavailable_error};
 use crate::storage::view::NextRules;
 
 /// A checker that accepts any signature, so that simulation works on unsigned transactions.
@@ -21,9 +21,10 @@ impl Checker for AnySignature {
 impl Api {
     fn run_simulation(&self, transaction: &[u8]) -> RpcResult<Simulated> {
         let checked = Transaction::check(transaction, &self.node.ledger.chain, &AnySignature);
-        let transaction = checked.map_err(rejected)?;
+        let transaction = checked.map_err(out_of_bounds_error)?;
 
-        self.check_state().map_err(unreadable)?;
+        self.check_not_forked_or_diverged()
+            .map_err(state_unavailable_error)?;
         let state = self.node.ledger.view();
         // Simulate at the time that the next block would have. On an idle chain the last block may
         // be old, so use the wall clock if it is later.
@@ -42,14 +43,14 @@ impl Api {
             simulated.reason = unknown.or(simulated.reason);
             Ok(simulated)
         };
-        state.with_next_rules(run).map_err(unreadable)
+        state.with_next_rules(run).map_err(state_unavailable_error)
     }
 
     pub(super) fn estimate_of(&self, transaction: &[u8]) -> RpcResult<EstimateView> {
         let receipt = self
             .run_simulation(transaction)?
             .outcome
-            .map_err(rejected)?;
+            .map_err(out_of_bounds_error)?;
         Ok(EstimateView {
             fee: receipt.fee,
             fee_text: Some(receipt.fee.to_string()),
@@ -68,7 +69,7 @@ impl Api {
             Ok(receipt) => (receipt.fee, receipt.code),
             Err(Skipped::CannotPay { fee }) => (fee, FEE_TOO_LOW),
             Err(Skipped::NotPermitted) => (0, wmall_ledger::Fault::NotPermitted as u16),
-            Err(why) => return Err(rejected(why)),
+            Err(why) => return Err(out_of_bounds_error(why)),
         };
 
         let simulation = SimulationView {

@@ -20,8 +20,8 @@ impl Api {
     pub(crate) fn status_view(&self) -> StatusView {
         let heights = self.node.ledger.heights();
         let consensus = self.node.consensus.report();
-        let connected =
-            self.node.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
+        let connected = self.node.peers.connected_validators().len() as u64
+            + u64::from(consensus.seat.is_some());
         let stalled_ms = self
             .stalled_since()
             .map_or(0, |since| since.elapsed().as_millis() as u64);
@@ -32,9 +32,11 @@ impl Api {
             .state()
             .with_next_rules(|state| Reader(state).protocol())
             .ok();
-        let (underbacked_assets, overdue_merchants) =
-            self.shortfalls(block_time_ms.max(wmall_runtime::clock::now_ms()));
-        let (seated_offenders, storage_unattested) = self.open_duties();
+        let (underbacked_assets, overdue_merchants) = self
+            .underbacked_assets_and_overdue_merchants(
+                block_time_ms.max(wmall_runtime::clock::now_ms()),
+            );
+        let (seated_offenders, storage_unattested) = self.seated_offenders_and_storage_unattested();
         let pool = self.node.mempool.len() as u64;
         let Release {
             version,
@@ -49,7 +51,7 @@ impl Api {
             seat: consensus.seat,
             height: heights.executed,
             final_height: heights.stable,
-            persisted_height: self.node.archive.limit_persisted(consensus.persisted),
+            persisted_height: self.node.archive.cap_at_first_gap(consensus.persisted),
             view: consensus.view,
             epoch: consensus.epoch,
             validators: consensus.validator_count as u64,
@@ -58,8 +60,8 @@ impl Api {
             block_time_ms,
             pool,
             archive_error: self.node.archive.error(),
-            first_block: self.node.ledger.blocks.first().0,
-            first_indexed: self.node.index.as_ref().map(|index| index.first()),
+            first_block: self.node.ledger.blocks.first_retained_height().0,
+            first_indexed: self.node.index.as_ref().map(|index| index.first_block()),
             progress: self.node.sync.progress().map(|step| ProgressView {
                 step: step.now.step.into(),
                 done: step.now.done,
@@ -74,9 +76,10 @@ impl Api {
             clock_ahead_ms: consensus.ahead_ms,
             chain_time_ahead_ms: block_time_ms.saturating_sub(wmall_runtime::clock::now_ms()),
             stalled_ms,
-            disk: self.disk(),
-            rejoin: (consensus.has_lost_votes && consensus.seat.is_some()).then(|| self.rejoin()),
-            adopting_height: self.node.consensus.adopting(),
+            disk: self.disk_view(),
+            rejoin: (consensus.has_lost_votes && consensus.seat.is_some())
+                .then(|| self.rejoin_view()),
+            adopting_height: self.node.consensus.height_required_to_vote(),
             fork: self.node.ledger.fork().map(str::to_string),
             archive: self
                 .node
@@ -108,7 +111,7 @@ impl Api {
 
     /// Returns the ids of the reserve's assets that are worth less than the amount minted against
     /// them, and up to ten merchants that are overdue in covering a settlement shortfall.
-    fn shortfalls(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
+    fn underbacked_assets_and_overdue_merchants(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
         let state = self.node.ledger.view();
         let basket = reserve::basket(Reader(&state), now_ms)
             .into_iter()
@@ -125,7 +128,7 @@ impl Api {
 
     /// Returns the recorded offenders that are still validators, and whether reports for the
     /// storage rewards are missing.
-    fn open_duties(&self) -> (Vec<Hex>, bool) {
+    fn seated_offenders_and_storage_unattested(&self) -> (Vec<Hex>, bool) {
         let state = self.node.ledger.state();
         let state = Reader(&*state);
         let keys = state.seats().into_iter().flat_map(|seats| seats.keys);
@@ -152,16 +155,16 @@ impl Api {
         *since = is_stalled.then(|| since.unwrap_or_else(Instant::now));
     }
 
-    fn disk(&self) -> Option<DiskView> {
+    fn disk_view(&self) -> Option<DiskView> {
         let free_bytes = wmall_runtime::volume::free_bytes(&self.node.ledger.directory).ok()?;
         Some(DiskView {
             free_bytes,
-            low: free_bytes < snapshots::RESERVED_BYTES,
+            low: free_bytes < snapshots::DISK_BYTES_RESERVED_FOR_LOGS,
             full: free_bytes < mempool::RESERVED_DISK_BYTES,
         })
     }
 
-    fn rejoin(&self) -> RejoinView {
+    fn rejoin_view(&self) -> RejoinView {
         let state = self.node.ledger.state();
         let now = self.node.clock.now().max(state.head().time);
         // Each accepted rejoin request starts a waiting period before the next validator may

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use wmall_chain_api::Submitted;
 
-use crate::mempool::{Mempool, Source};
-use crate::workers::{PROCESSORS, Workers};
+use crate::mempool::{Mempool, TransactionSource};
+use crate::workers::{PROCESSOR_COUNT, Workers};
 
 /// The largest submit call that is combined with other calls for signature verification, in
 /// transactions and in bytes. A larger call would delay the others, so it runs alone, within its
@@ -19,15 +19,15 @@ use crate::workers::{PROCESSORS, Workers};
 const MAX_COMBINED_TRANSACTIONS: usize = 8;
 const MAX_COMBINED_BYTES: usize = 4 << 10;
 /// Maximum number of calls in a group.
-const GROUP_CALLS: usize = 64;
+const MAX_CALLS_PER_GROUP: usize = 64;
 /// Queueing time after which another worker is started, because the running workers may be blocked
 /// on the disk.
-const MAX_WAIT: Duration = Duration::from_millis(20);
+const MAX_WAIT_BEFORE_EXTRA_WORKER: Duration = Duration::from_millis(20);
 
 struct QueuedCall {
     arrived: Instant,
     transactions: Vec<Vec<u8>>,
-    source: Source,
+    source: TransactionSource,
     results: oneshot::Sender<Vec<Submitted>>,
 }
 
@@ -40,21 +40,21 @@ struct Queue {
 
 impl Queue {
     fn is_behind(&self) -> bool {
-        self.calls.len() >= GROUP_CALLS
+        self.calls.len() >= MAX_CALLS_PER_GROUP
             || self
                 .calls
                 .front()
-                .is_some_and(|call| call.arrived.elapsed() > MAX_WAIT)
+                .is_some_and(|call| call.arrived.elapsed() > MAX_WAIT_BEFORE_EXTRA_WORKER)
     }
 }
 
-pub(super) struct Submissions {
+pub(super) struct SubmissionCombiner {
     mempool: Arc<Mempool>,
     workers: Arc<Workers>,
     queue: Mutex<Queue>,
 }
 
-impl Submissions {
+impl SubmissionCombiner {
     pub(super) fn new(mempool: Arc<Mempool>, workers: Arc<Workers>) -> Arc<Self> {
         Arc::new(Self {
             mempool,
@@ -71,7 +71,7 @@ impl Submissions {
     pub(super) async fn submit(
         self: &Arc<Self>,
         transactions: Vec<Vec<u8>>,
-        source: Source,
+        source: TransactionSource,
     ) -> Option<Vec<Submitted>> {
         let bytes: usize = transactions.iter().map(Vec::len).sum();
         if transactions.len() > MAX_COMBINED_TRANSACTIONS || bytes > MAX_COMBINED_BYTES {
@@ -98,12 +98,12 @@ impl Submissions {
         let mut queue = self.queue();
         queue.calls.push_back(call);
 
-        if queue.calls.len().is_multiple_of(GROUP_CALLS) {
+        if queue.calls.len().is_multiple_of(MAX_CALLS_PER_GROUP) {
             // Periodically drop the calls whose connections have closed. The per-connection limit
             // no longer counts them, so they could otherwise grow the queue without bound.
             queue.calls.retain(|call| !call.results.is_closed());
         }
-        if queue.workers == 0 || queue.is_behind() && queue.workers < *PROCESSORS {
+        if queue.workers == 0 || queue.is_behind() && queue.workers < *PROCESSOR_COUNT {
             queue.workers += 1;
             wmall_tasks::spawn(self.clone().drain());
         }
@@ -127,7 +127,7 @@ impl Submissions {
 
     fn admit_group(&self) {
         let mut queue = self.queue();
-        let count = queue.calls.len().min(GROUP_CALLS);
+        let count = queue.calls.len().min(MAX_CALLS_PER_GROUP);
         let group = Vec::from_iter(queue.calls.drain(..count));
         drop(queue);
         if group.is_empty() {

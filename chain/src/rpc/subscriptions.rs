@@ -8,16 +8,17 @@ use serde::Serialize;
 use wmall_chain_api::{EntryView, PlaceView, Subject};
 
 use super::unread::UnreadResponses;
-use super::{Api, MAX_PER_CALL, unreadable};
+use super::{Api, MAX_ITEMS_PER_CALL, state_unavailable_error};
 
 /// A subscription ends if its client does not accept a message within this time.
 const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between attempts to fit a message into the client's budget.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The JSON-RPC envelope of a notification, without the method, the subscription id and the result.
-const ENVELOPE: &str = r#"{"jsonrpc":"2.0","method":"","params":{"subscription":,"result":}}"#;
+const EMPTY_NOTIFICATION_JSON: &str =
+    r#"{"jsonrpc":"2.0","method":"","params":{"subscription":,"result":}}"#;
 
-fn too_slow(height: u64) -> String {
+fn slow_subscriber_message(height: u64) -> String {
     format!("the subscriber reads too slowly; resume from block {height}")
 }
 
@@ -31,7 +32,10 @@ impl Api {
     ) -> SubscriptionResult {
         let result = serde_json::value::to_raw_value(item)?;
         let id = serde_json::to_string(&sink.subscription_id())?;
-        let length = ENVELOPE.len() + sink.method_name().len() + id.len() + result.get().len();
+        let length = EMPTY_NOTIFICATION_JSON.len()
+            + sink.method_name().len()
+            + id.len()
+            + result.get().len();
 
         let sent = async {
             while self
@@ -47,7 +51,7 @@ impl Api {
             .await
             .ok()
             .flatten()
-            .ok_or_else(|| too_slow(height))?)
+            .ok_or_else(|| slow_subscriber_message(height))?)
     }
 
     pub(super) async fn stream_history(
@@ -67,7 +71,7 @@ impl Api {
 
         let sink = pending.accept().await?;
         let mut heights = self.node.ledger.subscribe();
-        let mut indexed = index.changes();
+        let mut indexed = index.subscribe_to_range();
         let mut next = from;
 
         loop {
@@ -75,14 +79,16 @@ impl Api {
             heights.mark_unchanged();
             indexed.mark_unchanged();
             loop {
-                self.check_state().map_err(unreadable)?;
+                self.check_not_forked_or_diverged()
+                    .map_err(state_unavailable_error)?;
                 let building = match &self.unread {
-                    Some(unread) => Some(unread.turn_to_build().await),
+                    Some(unread) => Some(unread.acquire_large_response_permits().await),
                     None => None,
                 };
-                let page = index
-                    .clone()
-                    .history(&self.node.reader, of.clone(), next, MAX_PER_CALL);
+                let page =
+                    index
+                        .clone()
+                        .history(&self.node.reader, of.clone(), next, MAX_ITEMS_PER_CALL);
                 let page = self.subscribers.scope(page).await?;
                 drop(building);
 
@@ -94,7 +100,9 @@ impl Api {
                     .map(|entry| 2 * entry.transaction.0.len())
                     .sum();
                 let reserve = |unread: &UnreadResponses| {
-                    unread.reserve(bytes).ok_or_else(|| too_slow(next.height))
+                    unread
+                        .reserve(bytes)
+                        .ok_or_else(|| slow_subscriber_message(next.height))
                 };
                 let _held = self
                     .unread
@@ -103,7 +111,7 @@ impl Api {
                     .map(reserve)
                     .transpose()?;
 
-                let is_last = page.entries.len() < MAX_PER_CALL;
+                let is_last = page.entries.len() < MAX_ITEMS_PER_CALL;
                 for entry in page.entries.into_iter().map(&redact) {
                     self.notify(&sink, &entry, entry.place.height).await?;
                 }

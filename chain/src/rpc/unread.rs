@@ -29,14 +29,14 @@ const UNREAD_BYTE_LIMITS: Bounds = Bounds {
     reserve: 0,
 };
 /// A connection's requests are not read while it has this many unread response bytes, or unread responses.
-const BACKLOG_BYTES: usize = 1 << 20;
-const BACKLOG_RESPONSES: usize = 1024;
+const MAX_BACKLOG_BYTES: usize = 1 << 20;
+const MAX_BACKLOG_RESPONSES: usize = 1024;
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of large responses being built concurrently: in total, and per connection.
-const MAX_BUILDING: usize = 8;
-const MAX_BUILDING_PER_CONNECTION: usize = 2;
+const MAX_CONCURRENT_LARGE_RESPONSES: usize = 8;
+const MAX_LARGE_RESPONSES_PER_CONNECTION: usize = 2;
 /// The error for a response that does not fit.
-pub(super) const OVER_BUDGET: &str = "too many responses are unread; read them and retry";
+pub(super) const OVER_BUDGET_MESSAGE: &str = "too many responses are unread; read them and retry";
 
 /// The party that unread responses are charged to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,13 +56,13 @@ impl ResponseBudget {
     pub(super) fn new() -> Self {
         Self {
             bytes: Room::new(UNREAD_BYTE_LIMITS),
-            building: Arc::new(Semaphore::new(MAX_BUILDING)),
+            building: Arc::new(Semaphore::new(MAX_CONCURRENT_LARGE_RESPONSES)),
             connections: AtomicU64::new(0),
         }
     }
 
     /// Starts tracking the unread responses of a new connection. Needs a tokio runtime.
-    pub(super) fn connection(&self) -> Arc<UnreadResponses> {
+    pub(super) fn register_connection(&self) -> Arc<UnreadResponses> {
         let queue = ResponseQueue {
             client: Client::Connection(self.connections.fetch_add(1, Ordering::Relaxed)),
             responses: VecDeque::new(),
@@ -72,7 +72,7 @@ impl ResponseBudget {
             wakers: [None, None],
         };
         let building = [
-            Arc::new(Semaphore::new(MAX_BUILDING_PER_CONNECTION)),
+            Arc::new(Semaphore::new(MAX_LARGE_RESPONSES_PER_CONNECTION)),
             self.building.clone(),
         ];
         let unread = Arc::new(UnreadResponses {
@@ -106,12 +106,12 @@ struct ResponseQueue {
     wakers: [Option<Waker>; 2],
 }
 
-const READER: usize = 0;
-const WRITER: usize = 1;
+const READ_WAKER_INDEX: usize = 0;
+const WRITE_WAKER_INDEX: usize = 1;
 
 impl ResponseQueue {
     fn has_backlog(&self) -> bool {
-        self.bytes >= BACKLOG_BYTES || self.responses.len() >= BACKLOG_RESPONSES
+        self.bytes >= MAX_BACKLOG_BYTES || self.responses.len() >= MAX_BACKLOG_RESPONSES
     }
 
     fn close(&mut self) {
@@ -163,7 +163,7 @@ impl UnreadResponses {
     }
 
     /// Waits for a turn to build a large response.
-    pub(super) async fn turn_to_build(&self) -> [Option<OwnedSemaphorePermit>; 2] {
+    pub(super) async fn acquire_large_response_permits(&self) -> [Option<OwnedSemaphorePermit>; 2] {
         let [own, all] = self.building.clone();
         [
             own.acquire_owned().await.ok(),
@@ -220,7 +220,7 @@ impl UnreadResponses {
         }
 
         if !queue.has_backlog() {
-            queue.wakers[READER]
+            queue.wakers[READ_WAKER_INDEX]
                 .take()
                 .into_iter()
                 .for_each(Waker::wake);
@@ -239,8 +239,8 @@ impl UnreadResponses {
             if queue.is_closed {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
-            let must_wait = task == READER && queue.has_backlog();
-            if must_wait || task == WRITER {
+            let must_wait = task == READ_WAKER_INDEX && queue.has_backlog();
+            if must_wait || task == WRITE_WAKER_INDEX {
                 queue.wakers[task] = Some(context.waker().clone());
             }
             must_wait
@@ -274,7 +274,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(READER, context, |context| {
+        unread.poll(READ_WAKER_INDEX, context, |context| {
             Pin::new(stream).poll_read(context, buffer)
         })
     }
@@ -287,7 +287,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let Self { stream, unread } = self.get_mut();
-        let written = ready!(unread.poll(WRITER, context, |context| {
+        let written = ready!(unread.poll(WRITE_WAKER_INDEX, context, |context| {
             Pin::new(stream).poll_write(context, bytes)
         }))?;
         unread.record_written(written);
@@ -296,14 +296,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(WRITER, context, |context| {
+        unread.poll(WRITE_WAKER_INDEX, context, |context| {
             Pin::new(stream).poll_flush(context)
         })
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(WRITER, context, |context| {
+        unread.poll(WRITE_WAKER_INDEX, context, |context| {
             Pin::new(stream).poll_shutdown(context)
         })
     }
@@ -325,7 +325,7 @@ mod tests {
     #[tokio::test]
     async fn token_and_global_budgets_spare_small_responses() {
         let budget = ResponseBudget::new();
-        let connections: Vec<_> = (0..6).map(|_| budget.connection()).collect();
+        let connections: Vec<_> = (0..6).map(|_| budget.register_connection()).collect();
         connections[..2]
             .iter()
             .for_each(|unread| unread.set_token("shop".into()));
@@ -355,7 +355,7 @@ mod tests {
 
     #[tokio::test]
     async fn response_backlog_pauses_reading() {
-        let unread = ResponseBudget::new().connection();
+        let unread = ResponseBudget::new().register_connection();
         let (stream, mut client) = tokio::io::duplex(2 * LARGE);
         let mut server = MeteredStream {
             stream,

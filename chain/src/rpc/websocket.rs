@@ -96,7 +96,9 @@ async fn read(
             Ok(Incoming::Pong(_)) => {}
             Err(Error::MessageTooLarge { .. }) => {
                 let response = error_response("null", reject_too_big_request(MAX_REQUEST as u32));
-                let _ = outgoing.send(dispatcher.charged(response)).await;
+                let _ = outgoing
+                    .send(dispatcher.charge_to_response_budget(response))
+                    .await;
             }
             _ => return,
         }

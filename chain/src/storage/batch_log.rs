@@ -2,7 +2,7 @@
 //! batch is removed once consensus has released it and its block is durable.
 //!
 //! A batch is *open* while one of its transactions may still take effect. Open batches are also cached in
-//! memory, up to [`MEMORY_BYTES`], because a lagging validator can have thousands of them. Closed batches
+//! memory, up to [`MAX_CACHED_BATCH_BYTES`], because a lagging validator can have thousands of them. Closed batches
 //! stay on disk until their blocks are archived, which can take as long as a store outage lasts. They are
 //! read back when a peer or a block needs them.
 //!
@@ -24,12 +24,12 @@ use crate::error::RunError;
 use crate::signatures::TransactionWithId;
 
 /// Journal record kind of a batch. The record's metadata is the batch digest.
-const BATCH: u8 = 1;
+const BATCH_RECORD_KIND: u8 = 1;
 const SEGMENT_BYTES: u64 = 64 << 20;
-const QUEUE_BYTES: usize = 256 << 20;
+const MAX_WRITE_QUEUE_BYTES: usize = 256 << 20;
 /// Maximum encoded size of the open batches cached in memory. Their decoded transactions double the memory
 /// used.
-const MEMORY_BYTES: usize = 32 << 20;
+const MAX_CACHED_BATCH_BYTES: usize = 32 << 20;
 
 /// A batch with its decoded transactions.
 #[derive(Debug, Clone)]
@@ -66,7 +66,7 @@ struct BatchEntry {
     /// The batch encoded as a network message, so that concurrent sends to several peers share one
     /// copy. The reference is weak, so the copy is freed when the last send ends.
     message: Weak<Vec<u8>>,
-    /// The first eight bytes of each transaction's id, which let `find_open` rule out this batch
+    /// The first eight bytes of each transaction's id, which let `find_transaction_in_open_batches` rule out this batch
     /// without loading it. Computed on the first search, and cleared when the batch is closed.
     id_prefixes: Option<Arc<[u64]>>,
 }
@@ -144,7 +144,8 @@ impl BatchIndex {
         lower(&mut self.in_memory, stored.bytes_in_memory());
         stored.is_open = content.is_some();
         stored.id_prefixes.take_if(|_| content.is_none());
-        stored.content = content.filter(|_| self.in_memory + stored.place.length <= MEMORY_BYTES);
+        stored.content =
+            content.filter(|_| self.in_memory + stored.place.length <= MAX_CACHED_BATCH_BYTES);
         self.in_memory += stored.bytes_in_memory();
     }
 
@@ -172,7 +173,7 @@ impl BatchLog {
     /// Opens the log and indexes its batches, without loading their contents.
     pub(crate) fn open(disk: Arc<dyn Disk>, chain: &ChainId) -> Result<Self, RunError> {
         let mut table = BatchIndex::default();
-        let options = journal_options(chain, "batches", SEGMENT_BYTES, QUEUE_BYTES);
+        let options = journal_options(chain, "batches", SEGMENT_BYTES, MAX_WRITE_QUEUE_BYTES);
         let journal = Journal::open(disk, options, |found| {
             let digest = Digest(
                 found
@@ -213,7 +214,7 @@ impl BatchLog {
         let length = payload.len();
         // Batches are rarely read back from disk.
         let record = Record {
-            kind: BATCH,
+            kind: BATCH_RECORD_KIND,
             meta,
             payload: vec![payload],
             cold: true,
@@ -266,7 +267,7 @@ impl BatchLog {
 
     /// Returns a stored batch with its transactions, from the cache or from disk.
     pub(crate) fn get(&self, digest: &Digest) -> Option<Arc<LoadedBatch>> {
-        let BatchEntry { place, content, .. } = self.stored(digest)?;
+        let BatchEntry { place, content, .. } = self.index_entry(digest)?;
         // The transactions were verified on receipt.
         content.or_else(|| {
             LoadedBatch::new(self.read(digest, place)?, None)
@@ -277,8 +278,9 @@ impl BatchLog {
 
     /// Returns a stored batch, encoded as a message for a peer. May read from disk.
     pub(crate) fn message(&self, digest: &Digest) -> Option<Bytes> {
-        let from_disk =
-            || Some(self.encode_shared(digest, &self.read(digest, self.stored(digest)?.place)?));
+        let from_disk = || {
+            Some(self.encode_shared(digest, &self.read(digest, self.index_entry(digest)?.place)?))
+        };
         self.message_in_memory(digest).or_else(from_disk)
     }
 
@@ -286,7 +288,7 @@ impl BatchLog {
     pub(crate) fn message_in_memory(&self, digest: &Digest) -> Option<Bytes> {
         let BatchEntry {
             content, message, ..
-        } = self.stored(digest)?;
+        } = self.index_entry(digest)?;
         message
             .upgrade()
             .map(SharedMessage::bytes)
@@ -304,10 +306,10 @@ impl BatchLog {
 
     /// Returns the size of a batch on disk, in bytes.
     pub(crate) fn length(&self, digest: &Digest) -> Option<usize> {
-        Some(self.stored(digest)?.place.length)
+        Some(self.index_entry(digest)?.place.length)
     }
 
-    fn stored(&self, digest: &Digest) -> Option<BatchEntry> {
+    fn index_entry(&self, digest: &Digest) -> Option<BatchEntry> {
         lock(&self.table).stored.get(digest).cloned()
     }
 
@@ -357,14 +359,14 @@ impl BatchLog {
     }
 
     /// Searches the open batches for a transaction.
-    pub(crate) fn find_open(&self, id: &TransactionId) -> Option<Unsigned> {
+    pub(crate) fn find_transaction_in_open_batches(&self, id: &TransactionId) -> Option<Unsigned> {
         let prefix = |id: &TransactionId| {
             id.0.first_chunk()
                 .map_or(0, |bytes| u64::from_le_bytes(*bytes))
         };
 
         self.open_digests().into_iter().find_map(|digest| {
-            let prefixes = self.stored(&digest)?.id_prefixes.or_else(|| {
+            let prefixes = self.index_entry(&digest)?.id_prefixes.or_else(|| {
                 let held = self.get(&digest)?;
                 let prefixes: Arc<[u64]> =
                     held.transactions.iter().map(|(_, id)| prefix(id)).collect();
@@ -388,13 +390,13 @@ impl BatchLog {
     }
 
     /// Marks a batch as open, and caches its content if it fits.
-    pub(crate) fn load(&self, digest: &Digest, held: Arc<LoadedBatch>) {
+    pub(crate) fn mark_open_and_cache(&self, digest: &Digest, held: Arc<LoadedBatch>) {
         lock(&self.table).set_content(digest, Some(held));
     }
 
     /// Closes batches and evicts them from the cache, because none of their transactions can take effect any
     /// more.
-    pub(crate) fn unload(&self, digests: &[Digest]) {
+    pub(crate) fn mark_closed_and_evict(&self, digests: &[Digest]) {
         let mut table = lock(&self.table);
         digests
             .iter()
@@ -445,7 +447,7 @@ mod tests {
         let add = |nonce| {
             let body = wmall_ledger::Body {
                 module: 9,
-                payload: vec![7; MEMORY_BYTES / 4 - 1000],
+                payload: vec![7; MAX_CACHED_BATCH_BYTES / 4 - 1000],
             };
             let payload =
                 join_batch(&[key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body))]);
@@ -458,7 +460,7 @@ mod tests {
             });
             assert!(stored.recv().unwrap());
 
-            log.load(&digest, log.get(&digest).unwrap());
+            log.mark_open_and_cache(&digest, log.get(&digest).unwrap());
             digest
         };
         let is_in_memory = |digest| log.message_in_memory(&digest).is_some();
@@ -479,7 +481,7 @@ mod tests {
         drop((first, second));
         assert!(!is_in_memory(all[4]), "the copy goes with the last of them");
 
-        log.unload(&all[..1]);
+        log.mark_closed_and_evict(&all[..1]);
         log.remove(&all[1..2]);
         assert_eq!([5, 6, 7].map(add).map(is_in_memory), [true, true, false]);
     }
@@ -507,7 +509,7 @@ mod tests {
         assert!(stored.recv().unwrap());
         assert_eq!(log.open_digests().len(), 1);
 
-        log.unload(&[digest]);
+        log.mark_closed_and_evict(&[digest]);
         assert!(log.open_digests().is_empty());
         let is_whole = |log: &BatchLog| {
             let held = log.get(&digest).unwrap();
@@ -524,7 +526,7 @@ mod tests {
         assert_eq!((log.all(), log.open_digests().len()), (vec![digest], 0));
         assert!(is_whole(&log));
 
-        log.load(&digest, log.get(&digest).unwrap());
+        log.mark_open_and_cache(&digest, log.get(&digest).unwrap());
         assert_eq!(log.open_digests().len(), 1);
 
         log.remove(&[digest]);

@@ -25,19 +25,19 @@ use wmall_runtime::view::{Buffered, LsmStore};
 use crate::error::RunError;
 
 /// Journal record kind of a block. The record's metadata is the block's height and hash.
-const BLOCK: u8 = 1;
+const BLOCK_RECORD_KIND: u8 = 1;
 const META_BYTES: usize = 8 + 32;
 const SEGMENT_BYTES: u64 = 128 << 20;
-const QUEUE_BYTES: usize = 256 << 20;
+const MAX_WRITE_QUEUE_BYTES: usize = 256 << 20;
 /// Key prefix of the index entries that map a block's height to its position in the journal.
-const POSITIONS: u8 = b'b';
+const POSITION_KEY_PREFIX: u8 = b'b';
 /// Key prefix of the index entries that hold the roots of the history tree's complete subtrees.
-const SUBTREES: u8 = b's';
+const SUBTREE_KEY_PREFIX: u8 = b's';
 /// Index key of the journal position at which the next start begins to replay.
-const REPLAY_FROM: &[u8] = b"r";
+const REPLAY_POSITION_KEY: &[u8] = b"r";
 /// Index key of a marker that is written once the index has loaded the history tree's leaves for
 /// blocks that may have been pruned from the journal. An index without it is rebuilt.
-const HISTORY_LOADED: &[u8] = b"w";
+const HISTORY_LOADED_KEY: &[u8] = b"w";
 /// Name of the file that records the height of the first retained block.
 const FIRST_BLOCK_FILE: &str = "first-block";
 /// Maximum number of index keys in one scan or write.
@@ -52,7 +52,7 @@ struct BlockPosition {
     hash: Digest,
 }
 
-/// A block append in flight. Complete it with [`BlockLog::finish`].
+/// A block append in flight. Complete it with [`BlockLog::finish_append`].
 pub(crate) struct PendingAppend {
     height: u64,
     hash: Digest,
@@ -69,7 +69,7 @@ enum WriteState {
 }
 
 impl PendingAppend {
-    /// Whether the write has completed, so that [`BlockLog::finish`] will not wait for it.
+    /// Whether the write has completed, so that [`BlockLog::finish_append`] will not wait for it.
     pub(crate) fn is_written(&mut self) -> bool {
         if let WriteState::Awaited(written) = &self.written
             && let Ok(outcome) = written.try_recv()
@@ -90,7 +90,7 @@ pub(crate) struct BlockLog {
 }
 
 fn position_key(height: u64) -> Vec<u8> {
-    [&[POSITIONS][..], &height.to_be_bytes()].concat()
+    [&[POSITION_KEY_PREFIX][..], &height.to_be_bytes()].concat()
 }
 
 fn height_of(place_key: &[u8]) -> Option<Sequence> {
@@ -118,7 +118,7 @@ fn index_history(
 }
 
 fn subtree_key((level, index): SubtreeId) -> Vec<u8> {
-    [&[SUBTREES, level][..], &index.to_be_bytes()].concat()
+    [&[SUBTREE_KEY_PREFIX, level][..], &index.to_be_bytes()].concat()
 }
 
 struct IndexSubtrees<'a> {
@@ -166,7 +166,7 @@ fn index_block(
     add(&mut changes, height, &place.hash)?;
     changes.insert(position_key(height), Some(encode(&place)));
     changes.insert(
-        REPLAY_FROM.to_vec(),
+        REPLAY_POSITION_KEY.to_vec(),
         Some(encode(&(position.segment, position.offset))),
     );
     index.apply(&changes)
@@ -202,11 +202,11 @@ impl BlockLog {
         };
         let index: Box<dyn Store> = Box::new(Buffered::new(store));
 
-        if index.get(HISTORY_LOADED)?.is_none() {
+        if index.get(HISTORY_LOADED_KEY)?.is_none() {
             index.clear()?;
             history().map_or(Ok(()), |leaves| index_history(&*index, leaves))?;
             index.apply(&Changes::from([(
-                HISTORY_LOADED.to_vec(),
+                HISTORY_LOADED_KEY.to_vec(),
                 Some(Vec::new()),
             )]))?;
             index.flush();
@@ -229,11 +229,11 @@ impl BlockLog {
         )?;
 
         let from: Option<(u64, u64)> = index
-            .get(REPLAY_FROM)?
+            .get(REPLAY_POSITION_KEY)?
             .and_then(|bytes| decode(&bytes).ok());
         let options = Options {
             replay_from: from.map(|(segment, offset)| Position { segment, offset }),
-            ..journal_options(chain, "blocks", SEGMENT_BYTES, QUEUE_BYTES)
+            ..journal_options(chain, "blocks", SEGMENT_BYTES, MAX_WRITE_QUEUE_BYTES)
         };
         let mut has_replayed = false;
         let journal = Journal::open(disk.clone(), options, |found| {
@@ -284,11 +284,11 @@ impl BlockLog {
         // would not find them.
         self.index.flush();
         self.index.failed().map_or(Ok(()), Err)?;
-        self.keep_from(last.next())
+        self.set_first_retained_block(last.next())
     }
 
     /// Durably records the first retained block, and removes the positions of older blocks from the index.
-    fn keep_from(&self, first: Sequence) -> Result<(), RunError> {
+    fn set_first_retained_block(&self, first: Sequence) -> Result<(), RunError> {
         let text = format!("{}\n", first.0);
         let noted = write_durably(&self.directory, FIRST_BLOCK_FILE, text.as_bytes(), 0o644);
         noted.map_err(|e| {
@@ -302,7 +302,7 @@ impl BlockLog {
         loop {
             let page = self
                 .index
-                .scan(&[POSITIONS], None, KEYS_PER_BATCH)?
+                .scan(&[POSITION_KEY_PREFIX], None, KEYS_PER_BATCH)?
                 .into_iter()
                 .map(|(key, _)| key);
             let gone = page.take_while(|key| height_of(key).is_some_and(|height| height < first));
@@ -324,7 +324,7 @@ impl BlockLog {
         let mut left = last.0 + 1;
         while left > 0 {
             let page = self.index.scan(
-                &[SUBTREES, 0],
+                &[SUBTREE_KEY_PREFIX, 0],
                 after.as_deref(),
                 left.min(KEYS_PER_BATCH as u64) as usize,
             );
@@ -362,13 +362,13 @@ impl BlockLog {
     }
 
     /// Returns the height of the first retained block. The log has no gaps from there on.
-    pub(crate) fn first(&self) -> Sequence {
+    pub(crate) fn first_retained_height(&self) -> Sequence {
         Sequence(self.first.load(Ordering::Relaxed))
     }
 
     /// Whether the log extends to `height`: it either has that block or starts after it.
     pub(crate) fn reaches(&self, height: Sequence) -> Result<bool, StoreError> {
-        Ok(height < self.first() || self.position(height.0)?.is_some())
+        Ok(height < self.first_retained_height() || self.position(height.0)?.is_some())
     }
 
     /// Prunes the blocks below `before`. Their leaves stay in the history tree, so they can still be proven.
@@ -377,7 +377,7 @@ impl BlockLog {
             return Ok(());
         };
 
-        self.keep_from(before)?;
+        self.set_first_retained_block(before)?;
         // Flush first: the next start cannot recover the hashes of pruned blocks from the journal.
         self.index.flush();
         self.index.failed().map_or(Ok(()), Err)?;
@@ -389,7 +389,7 @@ impl BlockLog {
     }
 
     fn position(&self, height: u64) -> Result<Option<BlockPosition>, StoreError> {
-        if height < self.first().0 {
+        if height < self.first_retained_height().0 {
             return Ok(None);
         }
         Ok(self
@@ -403,9 +403,9 @@ impl BlockLog {
         Ok(self.position(height)?.map(|place| place.hash))
     }
 
-    /// Starts appending the next block, which becomes part of the log with [`Self::finish`]. Writes nothing
+    /// Starts appending the next block, which becomes part of the log with [`Self::finish_append`]. Writes nothing
     /// if the log already has the block, as happens after a restart.
-    pub(crate) fn begin(&self, block: &StoredBlock) -> Result<PendingAppend, RunError> {
+    pub(crate) fn begin_append(&self, block: &StoredBlock) -> Result<PendingAppend, RunError> {
         let height = block.header.sequence.0;
         let hash = block.header.hash();
         if self.hash(height)? == Some(hash) {
@@ -421,7 +421,7 @@ impl BlockLog {
         let length = payload.len() as u32;
         let meta = [&height.to_le_bytes()[..], &hash.0].concat();
         let record = Record {
-            kind: BLOCK,
+            kind: BLOCK_RECORD_KIND,
             meta,
             payload: vec![payload],
             ..Record::default()
@@ -442,7 +442,7 @@ impl BlockLog {
     }
 
     /// Waits until a block is durable, then adds it to the index. Blocks must be finished in order of height.
-    pub(crate) fn finish(&self, appending: PendingAppend) -> Result<(), RunError> {
+    pub(crate) fn finish_append(&self, appending: PendingAppend) -> Result<(), RunError> {
         let PendingAppend {
             height,
             hash,
@@ -525,7 +525,7 @@ fn position_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
     let segment = found.position.segment;
     let payload = found.payload_offset;
     let length = found.payload_length;
-    (found.kind == BLOCK).then_some((
+    (found.kind == BLOCK_RECORD_KIND).then_some((
         u64::from_le_bytes(*height),
         BlockPosition {
             segment,
@@ -615,15 +615,17 @@ mod tests {
             })
             .unwrap()
         };
-        let write =
-            |log: &BlockLog, height| log.finish(log.begin(&block(height)).unwrap()).unwrap();
+        let write = |log: &BlockLog, height| {
+            log.finish_append(log.begin_append(&block(height)).unwrap())
+                .unwrap()
+        };
 
         let blocks = open();
         (1..=2).for_each(|height| write(&blocks, height));
 
         // Simulate a failed write of block 3: the process stops when it sees the error, with later blocks
         // already on disk.
-        (4..=7).for_each(|height| drop(blocks.begin(&block(height)).unwrap()));
+        (4..=7).for_each(|height| drop(blocks.begin_append(&block(height)).unwrap()));
         drop(blocks);
 
         let blocks = open();
@@ -651,7 +653,10 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let disk = SimDisk::new();
             let log = open(directory.path(), &disk);
-            (1..=last).for_each(|height| log.finish(log.begin(&block(height)).unwrap()).unwrap());
+            (1..=last).for_each(|height| {
+                log.finish_append(log.begin_append(&block(height)).unwrap())
+                    .unwrap()
+            });
             (directory, disk)
         });
 

@@ -23,13 +23,13 @@ use super::file_id::file_id;
 const MAX_RECORDS: usize = 100_000;
 
 /// Encryption keys, each with the epoch that it encrypts.
-pub(crate) type Secrets = Vec<(Epoch, [u8; 32])>;
+pub(crate) type EpochSecrets = Vec<(Epoch, [u8; 32])>;
 
 #[derive(Clone)]
 pub(crate) struct KeyRecord {
     pub(crate) epoch: Epoch,
     pub(crate) signer: PublicKey,
-    pub(crate) secrets: Secrets,
+    pub(crate) secrets: EpochSecrets,
 }
 
 pub(crate) struct KeyRecords {
@@ -59,14 +59,14 @@ impl KeyRecords {
             let file = file_id(&bytes[..])?;
             // A crash can leave a temporary file.
             if path.ends_with(file.to_string()) {
-                this.known().insert(file, this.parse(&bytes));
+                this.lock_known_records().insert(file, this.parse(&bytes));
             }
         }
 
         Ok(this)
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<FileId, Option<KeyRecord>>> {
+    fn lock_known_records(&self) -> MutexGuard<'_, BTreeMap<FileId, Option<KeyRecord>>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -85,7 +85,7 @@ impl KeyRecords {
     }
 
     pub(crate) fn has_seen(&self, file: &FileId) -> bool {
-        self.known().contains_key(file)
+        self.lock_known_records().contains_key(file)
     }
 
     /// Marks a file from the store as seen, and keeps a copy if it is a record that this validator
@@ -101,7 +101,7 @@ impl KeyRecords {
         };
 
         // The lock also prevents two tasks from writing the same copy concurrently.
-        let mut known = self.known();
+        let mut known = self.lock_known_records();
         if record.is_some() {
             write_durably(&self.directory, &file.to_string(), bytes, 0o600)?;
         }
@@ -112,13 +112,13 @@ impl KeyRecords {
     }
 
     pub(crate) fn get(&self, file: &FileId) -> Option<KeyRecord> {
-        self.known().get(file).cloned()?
+        self.lock_known_records().get(file).cloned()?
     }
 
     /// Returns the file id and the epoch of each key record that this validator has copied to its
     /// data directory.
-    pub(crate) fn copies(&self) -> Vec<(FileId, Epoch)> {
-        self.known()
+    pub(crate) fn list_local_copies(&self) -> Vec<(FileId, Epoch)> {
+        self.lock_known_records()
             .iter()
             .filter_map(|(file, record)| Some((*file, record.as_ref()?.epoch)))
             .collect()
@@ -131,7 +131,7 @@ impl KeyRecords {
     /// Returns the decryption keys of all records, whoever signed them. This is safe because
     /// decrypted content is verified against certificates, and is not trusted for its key.
     pub(crate) fn all_keys(&self) -> SealKeys {
-        let known = self.known();
+        let known = self.lock_known_records();
         let secrets = known
             .values()
             .flatten()
@@ -142,8 +142,8 @@ impl KeyRecords {
 
     /// Whether any record contains the key of epoch 0, so that the history can be read from the
     /// start.
-    pub(crate) fn has_history(&self) -> bool {
-        self.known()
+    pub(crate) fn has_first_epoch_key(&self) -> bool {
+        self.lock_known_records()
             .values()
             .flatten()
             .flat_map(|record| &record.secrets)
@@ -155,7 +155,7 @@ impl KeyRecords {
         &self,
         epoch: Epoch,
         members: &[PublicKey],
-        secrets: &Secrets,
+        secrets: &EpochSecrets,
     ) -> io::Result<Vec<u8>> {
         let readers = members.iter().filter_map(ReaderId::of_validator).collect();
         Keyring::write((&self.subject, epoch.0), readers, secrets, &self.key).map_err(Error::other)

@@ -128,12 +128,12 @@ impl Ledger {
     }
 
     /// Changes the heights and wakes the subscribers.
-    pub(crate) fn announce(&self, change: impl FnOnce(&mut Heights)) {
+    pub(crate) fn update_heights(&self, change: impl FnOnce(&mut Heights)) {
         self.heights.send_modify(change);
     }
 
     /// Returns the height of the last snapshot that this process restored, or 0.
-    pub(crate) fn restored(&self) -> Sequence {
+    pub(crate) fn restored_snapshot_height(&self) -> Sequence {
         Sequence(self.restored.load(Ordering::Relaxed))
     }
 
@@ -143,7 +143,7 @@ impl Ledger {
 
     /// Records a fork if `hash` differs from the local final block at `height`. The caller must have proven
     /// that a quorum certified `hash`. The error describes the fork.
-    pub(crate) fn check_final(&self, height: Sequence, hash: &Digest) -> Result<(), String> {
+    pub(crate) fn check_for_fork_at(&self, height: Sequence, hash: &Digest) -> Result<(), String> {
         let is_final = height.0 <= self.heights().stable;
         if is_final
             && self

@@ -6,7 +6,7 @@ use wmall_ledger::{PageId, Pages, StateError, encode};
 use wmall_rbft::{Digest, Epoch, Sequence, Time};
 
 /// The first byte of a trie page's key.
-pub(super) const PAGES: u8 = b'p';
+pub(super) const PAGE_KEY_PREFIX: u8 = b'p';
 
 /// The last block applied to a state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -18,7 +18,7 @@ pub(crate) struct Head {
 }
 
 pub(super) fn page_key(id: &PageId) -> Vec<u8> {
-    [&[PAGES][..], &encode(id)].concat()
+    [&[PAGE_KEY_PREFIX][..], &encode(id)].concat()
 }
 
 /// The pages in the state database, without the in-memory layers: the state of the stable checkpoint.

@@ -19,26 +19,26 @@ use wmall_ledger::{
 };
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence};
 
-use super::stable::{Head, PAGES, StablePages, page_key};
+use super::stable::{Head, PAGE_KEY_PREFIX, StablePages, page_key};
 use super::upper_pages::UpperPages;
 use super::view::{Generation, NextRules, PageSet, StateView};
 use crate::error::RunError;
 
 /// Database key of the last block that was applied to the stored trie pages.
-const HEAD: &[u8] = b"H";
+const HEAD_KEY: &[u8] = b"H";
 /// Database key under which older releases store the head. Those releases cannot read the current
-/// format of trie pages, which has shortcuts. Writing `HEAD` therefore deletes this key, so that
+/// format of trie pages, which has shortcuts. Writing `HEAD_KEY` therefore deletes this key, so that
 /// after a downgrade they find no head and rebuild the state.
-const LEGACY_HEAD: &[u8] = b"h";
+const LEGACY_HEAD_KEY: &[u8] = b"h";
 /// Database key of the last stable checkpoint.
-const STABLE: &[u8] = b"c";
+const STABLE_CHECKPOINT_KEY: &[u8] = b"c";
 /// Key prefix of the checkpoints that name the next epoch's validators, one per epoch.
-const EPOCHS: u8 = b'e';
+const EPOCH_END_KEY_PREFIX: u8 = b'e';
 /// Number of previous stable checkpoints that are kept in memory.
 const PREVIOUS_CHECKPOINTS_KEPT: usize = 640;
 
 /// The pages that changed between the previous checkpoint and one that is not stable yet.
-struct Layer {
+struct CheckpointLayer {
     head: Head,
     checkpoint: Checkpoint,
     pages: Arc<PageSet>,
@@ -51,11 +51,11 @@ pub(crate) struct LedgerState {
     upper: Arc<UpperPages>,
     generation: Arc<Generation>,
     /// One layer for each checkpoint that is not stable yet, oldest first.
-    layers: VecDeque<Layer>,
+    layers: VecDeque<CheckpointLayer>,
     /// Writes since the newest checkpoint.
     recent: Arc<Writes>,
     head: Head,
-    /// The last block in the database. After [`Self::settle`], it is ahead of the stable checkpoint.
+    /// The last block in the database. After [`Self::write_older_layers_to_database`], it is ahead of the stable checkpoint.
     stored_height: Sequence,
     stable: Option<CertifiedCheckpoint>,
     /// Previous stable checkpoints, for peers that learn of a checkpoint and request it shortly afterwards.
@@ -64,7 +64,7 @@ pub(crate) struct LedgerState {
     changed_products: Mutex<Option<BTreeSet<u32>>>,
 }
 
-fn unreadable(error: StoreError) -> StateError {
+fn to_state_error(error: StoreError) -> StateError {
     StateError(error.to_string())
 }
 
@@ -76,12 +76,12 @@ fn to_changes(pages: PageSet) -> Changes {
 }
 
 fn epoch_key(epoch: Epoch) -> Vec<u8> {
-    [&[EPOCHS][..], &epoch.0.to_be_bytes()].concat()
+    [&[EPOCH_END_KEY_PREFIX][..], &epoch.0.to_be_bytes()].concat()
 }
 
 fn set_head(changes: &mut Changes, head: &Head) {
-    changes.insert(HEAD.to_vec(), Some(encode(head)));
-    changes.insert(LEGACY_HEAD.to_vec(), None);
+    changes.insert(HEAD_KEY.to_vec(), Some(encode(head)));
+    changes.insert(LEGACY_HEAD_KEY.to_vec(), None);
 }
 
 /// A point-in-time copy of the stable state, which can be read while the chain keeps running.
@@ -104,7 +104,9 @@ impl NewState {
             .map(|(key, value)| (key, Some(value)))
             .collect();
         let pages = update(&StablePages(&*self.0), &writes)?.pages;
-        self.0.apply_owned(to_changes(pages)).map_err(unreadable)
+        self.0
+            .apply_owned(to_changes(pages))
+            .map_err(to_state_error)
     }
 }
 
@@ -151,9 +153,11 @@ impl LedgerState {
     ) -> Result<Self, RunError> {
         let read = |key: &[u8]| store.get(key);
         let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
-        if let Some(head) = read(HEAD)?.map_or_else(|| read(LEGACY_HEAD), |head| Ok(Some(head)))? {
+        if let Some(head) =
+            read(HEAD_KEY)?.map_or_else(|| read(LEGACY_HEAD_KEY), |head| Ok(Some(head)))?
+        {
             let head = decode(&head).map_err(damaged)?;
-            let stable = read(STABLE)?
+            let stable = read(STABLE_CHECKPOINT_KEY)?
                 .map(|bytes| decode(&bytes))
                 .transpose()
                 .map_err(damaged)?;
@@ -255,16 +259,19 @@ impl LedgerState {
 
     /// Returns the newest certified checkpoint of `epoch` that names the next epoch's validators, in encoded
     /// form.
-    pub(crate) fn end_of(&self, epoch: Epoch) -> Result<Option<Vec<u8>>, StateError> {
-        self.store.get(&epoch_key(epoch)).map_err(unreadable)
+    pub(crate) fn encoded_epoch_end_checkpoint(
+        &self,
+        epoch: Epoch,
+    ) -> Result<Option<Vec<u8>>, StateError> {
+        self.store.get(&epoch_key(epoch)).map_err(to_state_error)
     }
 
     /// Returns, for each epoch, the newest certified checkpoint that names the next epoch's validators.
-    pub(crate) fn ends(&self) -> Result<Vec<CertifiedCheckpoint>, StateError> {
+    pub(crate) fn epoch_end_checkpoints(&self) -> Result<Vec<CertifiedCheckpoint>, StateError> {
         let ends = self
             .store
-            .scan(&[EPOCHS], None, usize::MAX)
-            .map_err(unreadable)?;
+            .scan(&[EPOCH_END_KEY_PREFIX], None, usize::MAX)
+            .map_err(to_state_error)?;
         let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
         ends.iter()
             .map(|(_, bytes)| decode(bytes).map_err(damaged))
@@ -280,13 +287,16 @@ impl LedgerState {
 
         let epoch = checkpoint.checkpoint.epoch;
         let ends = self
-            .ends()?
+            .epoch_end_checkpoints()?
             .into_iter()
             .filter(|end| end.checkpoint.epoch < epoch)
             .collect();
 
-        let pages = self.store.freeze(&[PAGES]).map_err(unreadable)?;
-        let leaves = Box::new(pages.map(|page| page_leaves(&page.map_err(unreadable)?.1)));
+        let pages = self
+            .store
+            .freeze(&[PAGE_KEY_PREFIX])
+            .map_err(to_state_error)?;
+        let leaves = Box::new(pages.map(|page| page_leaves(&page.map_err(to_state_error)?.1)));
         Ok(Some(FrozenState {
             checkpoint,
             ends,
@@ -295,8 +305,8 @@ impl LedgerState {
     }
 
     /// Creates an empty state next to this one, to be filled and passed to [`Self::replace`].
-    pub(crate) fn begin_new(&self) -> Result<NewState, StateError> {
-        self.store.beside().map(NewState).map_err(unreadable)
+    pub(crate) fn begin_replacement_state(&self) -> Result<NewState, StateError> {
+        self.store.beside().map(NewState).map_err(to_state_error)
     }
 
     /// Replaces this state with `new`, after checking that its root matches the certified checkpoint.
@@ -331,12 +341,12 @@ impl LedgerState {
             changes.insert(epoch_key(checkpoint.epoch), Some(encode(certified)));
         }
         set_head(&mut changes, &head);
-        changes.insert(STABLE.to_vec(), Some(encode(certified)));
-        new.0.apply_owned(changes).map_err(unreadable)?;
+        changes.insert(STABLE_CHECKPOINT_KEY.to_vec(), Some(encode(certified)));
+        new.0.apply_owned(changes).map_err(to_state_error)?;
         drop(new);
 
         self.generation.advance(|| None);
-        self.store.swap_in().map_err(unreadable)?;
+        self.store.swap_in().map_err(to_state_error)?;
 
         self.upper = Arc::default();
         self.changed_products = Mutex::default();
@@ -357,7 +367,7 @@ impl LedgerState {
     }
 
     /// Deletes the files of a replaced state. This can be slow.
-    pub(crate) fn tidy(&self) {
+    pub(crate) fn delete_replaced_state(&self) {
         self.store.tidy();
     }
 
@@ -374,7 +384,7 @@ impl LedgerState {
         }
 
         Ok(self
-            .ends()?
+            .epoch_end_checkpoints()?
             .into_iter()
             .map(|end| end.checkpoint)
             .find(|c| c.sequence == sequence))
@@ -434,7 +444,7 @@ impl LedgerState {
         let digest = checkpoint.digest();
 
         self.recent = Arc::default();
-        self.layers.push_back(Layer {
+        self.layers.push_back(CheckpointLayer {
             head: self.head.clone(),
             checkpoint,
             page_bytes: updated.pages.values().flatten().map(Vec::len).sum(),
@@ -465,7 +475,7 @@ impl LedgerState {
         if certified.checkpoint.next.is_some() {
             changes.insert(epoch_key(certified.checkpoint.epoch), Some(bytes.clone()));
         }
-        changes.insert(STABLE.to_vec(), Some(bytes));
+        changes.insert(STABLE_CHECKPOINT_KEY.to_vec(), Some(bytes));
         self.store.apply_owned(changes)?;
 
         self.previous_checkpoints.extend(
@@ -485,7 +495,7 @@ impl LedgerState {
     ///
     /// This bounds memory during catch-up, when the blocks are proven to be part of the chain but no
     /// certificates arrive for the intermediate checkpoints.
-    pub(crate) fn settle(&mut self) -> Result<(), StoreError> {
+    pub(crate) fn write_older_layers_to_database(&mut self) -> Result<(), StoreError> {
         // Keep the newest layer, because its certificate may be about to arrive.
         let changes = self.take_layers(self.layers.len().saturating_sub(1));
         self.store.apply_owned(changes)
@@ -503,8 +513,8 @@ impl LedgerState {
         self.generation.advance(|| ids.map(read).collect());
 
         let mut changes = Changes::new();
-        for Layer { head, pages, .. } in self.layers.drain(..count) {
-            self.upper.note(&pages);
+        for CheckpointLayer { head, pages, .. } in self.layers.drain(..count) {
+            self.upper.update_cached_pages(&pages);
             changes.append(&mut to_changes(Arc::unwrap_or_clone(pages)));
             set_head(&mut changes, &head);
             self.stored_height = head.sequence;
@@ -518,8 +528,8 @@ impl LedgerState {
         self.layers.len()
     }
 
-    /// Returns the size of the pages that [`Self::settle`] would write.
-    pub(crate) fn bytes_to_settle(&self) -> usize {
+    /// Returns the size of the pages that [`Self::write_older_layers_to_database`] would write.
+    pub(crate) fn bytes_in_older_layers(&self) -> usize {
         self.layers
             .iter()
             .rev()

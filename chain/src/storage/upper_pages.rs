@@ -7,8 +7,8 @@ use wmall_ledger::{PageId, Pages, StateError, is_inner};
 
 /// Number of cached levels: at most 69,905 inner pages, about 50 MiB. In a state of up to 30 million keys,
 /// the leaves are directly below these levels.
-const LEVELS: u8 = 5;
-/// Number of cached pages at which all pages below the top `LEVELS` levels are evicted.
+const ALWAYS_CACHED_TRIE_LEVELS: u8 = 5;
+/// Number of cached pages at which all pages below the top `ALWAYS_CACHED_TRIE_LEVELS` levels are evicted.
 ///
 /// Such deep pages are worth caching because all keys of a module's table have a common prefix that
 /// spans 32 trie levels. Every read of the table passes through the pages on that path.
@@ -45,7 +45,7 @@ impl UpperPages {
         if let Some(page) = page.as_ref().filter(|page| is_inner(page)) {
             let mut cached = self.0.write().unwrap_or_else(PoisonError::into_inner);
             if cached.len() >= MAX_PAGES {
-                cached.retain(|id, _| id.depth() < LEVELS);
+                cached.retain(|id, _| id.depth() < ALWAYS_CACHED_TRIE_LEVELS);
             }
             if is_current() {
                 cached.insert(*id, page.clone());
@@ -56,10 +56,10 @@ impl UpperPages {
     }
 
     /// Updates the cache with pages that are about to be written to disk.
-    pub fn note(&self, pages: &BTreeMap<PageId, Option<Vec<u8>>>) {
+    pub fn update_cached_pages(&self, pages: &BTreeMap<PageId, Option<Vec<u8>>>) {
         let mut upper = self.0.write().unwrap_or_else(PoisonError::into_inner);
         for (id, page) in pages {
-            if id.depth() >= LEVELS && !upper.contains_key(id) {
+            if id.depth() >= ALWAYS_CACHED_TRIE_LEVELS && !upper.contains_key(id) {
                 continue;
             }
             match page.as_ref().filter(|page| is_inner(page)) {

@@ -23,10 +23,10 @@ pub(super) type PageSet = BTreeMap<PageId, Option<Vec<u8>>>;
 /// Identifies one version of the state database, which lasts until the next write. If a view still
 /// uses this version then, the write stores the old content of the overwritten pages here.
 #[derive(Default)]
-pub(super) struct Generation(OnceLock<Successor>);
+pub(super) struct Generation(OnceLock<NextGenerationLink>);
 
 /// The link from a generation that has ended to the next one.
-struct Successor {
+struct NextGenerationLink {
     /// The earlier content of the pages that were overwritten, or `None` if it is not known.
     overwritten: Option<PageSet>,
     next: Arc<Generation>,
@@ -38,7 +38,7 @@ impl Generation {
     pub(super) fn advance(self: &mut Arc<Self>, save: impl FnOnce() -> Option<PageSet>) {
         let ended = std::mem::take(self);
         if Arc::strong_count(&ended) > 1 {
-            ended.0.get_or_init(|| Successor {
+            ended.0.get_or_init(|| NextGenerationLink {
                 overwritten: save(),
                 next: self.clone(),
             });
@@ -49,7 +49,7 @@ impl Generation {
     fn overwritten(&self, id: &PageId) -> Result<Option<&Option<Vec<u8>>>, StateError> {
         let replaced = || StateError("the state was replaced during the query; try again".into());
         let mut generation = self;
-        while let Some(Successor { overwritten, next }) = generation.0.get() {
+        while let Some(NextGenerationLink { overwritten, next }) = generation.0.get() {
             if let Some(page) = overwritten.as_ref().ok_or_else(replaced)?.get(id) {
                 return Ok(Some(page));
             }

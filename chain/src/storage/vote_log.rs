@@ -18,19 +18,19 @@ use crate::error::RunError;
 
 /// Subdirectory of the data directory that holds the vote log.
 pub(crate) const DIRECTORY: &str = "votes";
-/// Journal record kinds: an ordinary record (`VOTE`), a record written by compaction (`COMPACTED`), and the
-/// marker that completes a compaction (`END`).
-const VOTE: u8 = 1;
-const COMPACTED: u8 = 2;
-const END: u8 = 3;
+/// Journal record kinds: an ordinary record (`VOTE_RECORD_KIND`), a record written by compaction (`COMPACTED_RECORD_KIND`), and the
+/// marker that completes a compaction (`COMPACTION_END_RECORD_KIND`).
+const VOTE_RECORD_KIND: u8 = 1;
+const COMPACTED_RECORD_KIND: u8 = 2;
+const COMPACTION_END_RECORD_KIND: u8 = 3;
 
 const SEGMENT_BYTES: u64 = 64 << 20;
 /// Free space, in bytes, that the other logs leave on the volume: the vote log's next segment, plus some for
 /// the state database and the indexes.
-pub(crate) const RESERVE_BYTES: u64 = SEGMENT_BYTES + (16 << 20);
-const QUEUE_BYTES: usize = 256 << 20;
+pub(crate) const DISK_BYTES_RESERVED_FOR_VOTES: u64 = SEGMENT_BYTES + (16 << 20);
+const MAX_WRITE_QUEUE_BYTES: usize = 256 << 20;
 /// Bytes of records written after which the log is compacted.
-const COMPACT_AFTER: u64 = 128 << 20;
+const COMPACT_AFTER_BYTES: u64 = 128 << 20;
 
 /// The vote log, with the consensus state that its records add up to.
 pub(crate) struct VoteLog {
@@ -63,7 +63,7 @@ struct Replay {
 
 impl Replay {
     fn add(&mut self, kind: u8, payload: &[u8]) -> Result<(), String> {
-        if kind == END {
+        if kind == COMPACTION_END_RECORD_KIND {
             if let Some(compacted) = self.compacted.take() {
                 self.durable = compacted;
             }
@@ -72,12 +72,12 @@ impl Replay {
 
         let record = Record::decode(payload).map_err(|e| e.to_string())?;
         match kind {
-            VOTE => {
+            VOTE_RECORD_KIND => {
                 // Discard any preceding compaction that was interrupted before its end marker.
                 self.compacted = None;
                 self.durable.apply(&record);
             }
-            COMPACTED => {
+            COMPACTED_RECORD_KIND => {
                 self.compacted
                     .get_or_insert_with(|| Durable::new(self.genesis_set.clone()))
                     .apply(&record);
@@ -96,7 +96,7 @@ impl VoteLog {
         owner: PublicKey,
         first: &ValidatorSet,
     ) -> Result<(Self, LogContents), RunError> {
-        let options = journal_options(chain, "votes", SEGMENT_BYTES, QUEUE_BYTES);
+        let options = journal_options(chain, "votes", SEGMENT_BYTES, MAX_WRITE_QUEUE_BYTES);
         let mut replay = Replay {
             genesis_set: first.clone(),
             durable: Durable::new(first.clone()),
@@ -145,7 +145,7 @@ impl VoteLog {
         records.iter().for_each(|record| self.durable.apply(record));
         let entries: Vec<Entry> = records
             .iter()
-            .map(|record| self.entry(VOTE, record.encode()))
+            .map(|record| self.entry(VOTE_RECORD_KIND, record.encode()))
             .collect();
         self.written += entries
             .iter()
@@ -154,7 +154,7 @@ impl VoteLog {
             .sum::<u64>();
 
         self.journal.append(entries, done);
-        if self.written >= COMPACT_AFTER {
+        if self.written >= COMPACT_AFTER_BYTES {
             self.compact();
         }
     }
@@ -165,7 +165,7 @@ impl VoteLog {
         records.iter().for_each(|record| self.durable.apply(record));
         let entries = records
             .iter()
-            .map(|record| self.entry(VOTE, record.encode()))
+            .map(|record| self.entry(VOTE_RECORD_KIND, record.encode()))
             .collect();
         let written = self.journal.append_and_wait(entries);
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
@@ -201,8 +201,10 @@ impl VoteLog {
         let records = self.durable.records();
         let entries = records
             .iter()
-            .map(|record| self.entry(COMPACTED, record.encode()));
-        entries.chain([self.entry(END, Vec::new())]).collect()
+            .map(|record| self.entry(COMPACTED_RECORD_KIND, record.encode()));
+        entries
+            .chain([self.entry(COMPACTION_END_RECORD_KIND, Vec::new())])
+            .collect()
     }
 
     /// Compacts the log, and deletes the old segments once the new records are durable.
@@ -270,7 +272,7 @@ mod tests {
             assert_eq!(log.durable().view, View(round));
 
             // Force a compaction on the next append.
-            log.written = COMPACT_AFTER;
+            log.written = COMPACT_AFTER_BYTES;
             let records = [
                 Record::View {
                     epoch: Epoch(0),

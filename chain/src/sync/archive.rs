@@ -22,7 +22,7 @@ use super::Syncer;
 use super::peers::fetch_from_any;
 use super::progress::Progress;
 use super::verifier::{ProvenBlock, TrustedCheckpoint};
-use crate::archive::buckets::Buckets;
+use crate::archive::buckets::ArchiveBuckets;
 use crate::archive::candidates::{MAX_CANDIDATES, NameSet, StoredFile};
 use crate::archive::error::ArchiveError;
 use crate::archive::proofs::{follow_epochs, read_proof};
@@ -60,11 +60,11 @@ pub(crate) struct ArchiveRecovery {
     pub(super) directory: PathBuf,
     /// A light client that trusts the genesis validators.
     genesis_client: LightClient,
-    known: Mutex<ArchiveMemory>,
+    known: Mutex<ArchiveCatchUpState>,
 }
 
 /// What earlier catch-up attempts have learnt about the archive.
-pub(super) struct ArchiveMemory {
+pub(super) struct ArchiveCatchUpState {
     /// A light client that knows the validator sets up to the epoch of the last verified segment.
     pub(super) client: LightClient,
     /// Files whose content does not match their names.
@@ -82,7 +82,7 @@ impl ArchiveRecovery {
             store,
             directory: directory.join("archive"),
             genesis_client: client.clone(),
-            known: Mutex::new(ArchiveMemory {
+            known: Mutex::new(ArchiveCatchUpState {
                 client,
                 invalid: NameSet::default(),
                 retry_at: None,
@@ -92,7 +92,7 @@ impl ArchiveRecovery {
 
     /// Catches up from the archive to block `wanted`, or as far towards it as the archive reaches.
     /// Does nothing if the ledger is fewer blocks behind `wanted` than the minimum lag `least`.
-    pub(crate) async fn advance(
+    pub(crate) async fn catch_up_to(
         &self,
         wanted: Sequence,
         least: MinimumLag,
@@ -101,7 +101,7 @@ impl ArchiveRecovery {
         let head = || syncer.ledger.state().head().sequence;
         // A validator is "adopting" if it found newer blocks in the archive at start-up, and must
         // execute them before it votes. It then uses the archive however few blocks are missing.
-        let is_adopting = syncer.consensus.adopting().is_some();
+        let is_adopting = syncer.consensus.height_required_to_vote().is_some();
         let least = match least {
             MinimumLag::Far if !is_adopting => self.rule.blocks.min(MIN_ARCHIVE_LAG),
             _ => 1,
@@ -124,8 +124,11 @@ impl ArchiveRecovery {
             return Ok(());
         }
 
-        let buckets = Buckets::open(&self.store, &syncer.ledger).await?;
-        if let Err(error) = self.restore(&buckets, &mut known, wanted, syncer).await {
+        let buckets = ArchiveBuckets::open(&self.store, &syncer.ledger).await?;
+        if let Err(error) = self
+            .restore_newest_snapshot(&buckets, &mut known, wanted, syncer)
+            .await
+        {
             tracing::warn!(
                 name: "no_snapshot_of_the_archive_is_of_use_all_blocks_are_executed",
                 %error,
@@ -147,10 +150,10 @@ impl ArchiveRecovery {
     /// restored.
     pub(crate) async fn bootstrap(&self, syncer: &Syncer) -> Result<bool, ArchiveError> {
         let mut known = self.known.lock().await;
-        let buckets = Buckets::open(&self.store, &syncer.ledger).await?;
+        let buckets = ArchiveBuckets::open(&self.store, &syncer.ledger).await?;
         // There is no upper bound, because the chain's height is learnt from peers only later.
         let restored = self
-            .restore(&buckets, &mut known, Sequence(u64::MAX), syncer)
+            .restore_newest_snapshot(&buckets, &mut known, Sequence(u64::MAX), syncer)
             .await;
         buckets.close().await;
         restored
@@ -171,7 +174,7 @@ impl ArchiveRecovery {
             (state.head().sequence.next(), state.next_block_epoch())
         };
 
-        let buckets = Buckets::open(&self.store, ledger).await?;
+        let buckets = ArchiveBuckets::open(&self.store, ledger).await?;
         let found = self
             .newest_certificate_in(epoch, next, &buckets, &known.invalid)
             .await;
@@ -185,7 +188,7 @@ impl ArchiveRecovery {
         &self,
         epoch: Epoch,
         next: Sequence,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
         invalid: &NameSet,
     ) -> Result<Option<Certificate>, ArchiveError> {
         // An epoch without a record in the archive is treated as still running.
@@ -233,10 +236,10 @@ impl ArchiveRecovery {
 
     /// Replaces the state with the archive's newest valid snapshot, if that is far enough ahead to be
     /// worthwhile. Returns true if it did.
-    async fn restore(
+    async fn restore_newest_snapshot(
         &self,
-        buckets: &Buckets,
-        known: &mut ArchiveMemory,
+        buckets: &ArchiveBuckets,
+        known: &mut ArchiveCatchUpState,
         wanted: Sequence,
         syncer: &Syncer,
     ) -> Result<bool, ArchiveError> {
@@ -278,8 +281,8 @@ impl ArchiveRecovery {
         &self,
         found: &[StoredFile],
         until: Instant,
-        buckets: &Buckets,
-        known: &mut ArchiveMemory,
+        buckets: &ArchiveBuckets,
+        known: &mut ArchiveCatchUpState,
         syncer: &Syncer,
     ) -> bool {
         for candidate in found.iter().rev() {
@@ -321,7 +324,7 @@ impl ArchiveRecovery {
     async fn restore_from(
         &self,
         name: &ArchiveName,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
         syncer: &Syncer,
     ) -> Result<LightClient, ArchiveError> {
         let (index, stored_ids) = crate::archive::read_index(&syncer.ledger, buckets, name).await?;
@@ -346,8 +349,12 @@ impl ArchiveRecovery {
         .await;
         let mut fetching = fetching.map_err(classify_error)?;
         while let Some(next) = fetching.next() {
-            syncer.status.record_fetching(fetching.progress());
-            if let Err(error) = fetch_next(name, &stored_ids, buckets, &next, &mut fetching).await {
+            syncer
+                .status
+                .record_snapshot_download_progress(fetching.progress());
+            if let Err(error) =
+                fetch_next_snapshot_file(name, &stored_ids, buckets, &next, &mut fetching).await
+            {
                 syncer.ledger.snapshots.check_can_write()?;
                 // Fetch a lost file from a peer instead of abandoning the whole snapshot.
                 let other = fetch_from_any(&syncer.peers, &next, &mut fetching).await;
@@ -378,7 +385,7 @@ impl ArchiveRecovery {
     async fn checkpoint_at(
         &self,
         height: Sequence,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
     ) -> Result<ProvenCheckpoint, ArchiveError> {
         let found = tokio::time::timeout(
             CERTIFICATE_SEARCH_TIMEOUT,
@@ -391,14 +398,17 @@ impl ArchiveRecovery {
     async fn find_checkpoint(
         &self,
         height: Sequence,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
     ) -> Result<ProvenCheckpoint, ArchiveError> {
         let why = format!("the archive has no valid certificate for checkpoint {height}");
         let mut failed = ArchiveError::NotProven(why);
 
         let mut candidates = buckets.list_at(Kind::Checkpoint, height)?;
         while let Some(candidate) = candidates.next().await? {
-            match self.checkpoint_in(&candidate.name, buckets).await {
+            match self
+                .read_verified_checkpoint(&candidate.name, buckets)
+                .await
+            {
                 Ok(Some(found)) => return Ok(found),
                 Ok(None) => {}
                 Err(error) if error.is_permanent() => buckets.report_invalid(candidate),
@@ -413,10 +423,10 @@ impl ArchiveRecovery {
     /// Reads a certificate file from the archive and verifies its checkpoint. Returns `None` if
     /// that checkpoint is not at the height in the file's name, as happens when a later checkpoint
     /// proves the named block.
-    async fn checkpoint_in(
+    async fn read_verified_checkpoint(
         &self,
         name: &ArchiveName,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
     ) -> Result<Option<ProvenCheckpoint>, ArchiveError> {
         let checkpoint = read_proof(name, buckets).await?.checkpoint;
         let mut client = self.genesis_client.clone();
@@ -425,7 +435,7 @@ impl ArchiveRecovery {
         }
 
         let ends = follow_epochs(checkpoint.checkpoint.epoch, buckets, &mut client).await?;
-        TrustedCheckpoint::signed(&checkpoint, &client)?;
+        TrustedCheckpoint::verify_signatures(&checkpoint, &client)?;
         Ok(Some((checkpoint, ends, client)))
     }
 
@@ -433,7 +443,7 @@ impl ArchiveRecovery {
     pub(super) async fn prove(
         &self,
         header: &Header,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
         client: &LightClient,
     ) -> Result<ProvenBlock, ArchiveError> {
         let mut permanent_error =
@@ -445,7 +455,7 @@ impl ArchiveRecovery {
             // Advance only a clone of the client: the proof may be forged, or may use a much later
             // checkpoint.
             match self
-                .prove_by(&candidate.name, header, buckets, &mut client.clone())
+                .prove_with_certificate_file(&candidate.name, header, buckets, &mut client.clone())
                 .await
             {
                 Ok(proven) => return Ok(proven),
@@ -457,24 +467,24 @@ impl ArchiveRecovery {
         Err(transient_error.unwrap_or(permanent_error))
     }
 
-    async fn prove_by(
+    async fn prove_with_certificate_file(
         &self,
         name: &ArchiveName,
         header: &Header,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
         client: &mut LightClient,
     ) -> Result<ProvenBlock, ArchiveError> {
         let SegmentProof { checkpoint, path } = read_proof(name, buckets).await?;
         follow_epochs(checkpoint.checkpoint.epoch, buckets, client).await?;
-        Ok(TrustedCheckpoint::signed(&checkpoint, client)?.prove(header, &path)?)
+        Ok(TrustedCheckpoint::verify_signatures(&checkpoint, client)?.prove(header, &path)?)
     }
 }
 
 /// Downloads the next file of a snapshot from the archive, and verifies it.
-async fn fetch_next(
+async fn fetch_next_snapshot_file(
     name: &ArchiveName,
     stored_ids: &BTreeMap<wmall_proto::FileId, wmall_proto::FileId>,
-    buckets: &Buckets,
+    buckets: &ArchiveBuckets,
     next: &NextFile,
     fetching: &mut SnapshotDownload,
 ) -> Result<(), ArchiveError> {

@@ -47,7 +47,7 @@ impl Syncer {
     ) -> Result<(), String> {
         if let Some(archive) = archive
             && let Err(error) = archive
-                .advance(certificate.vote.sequence, least, self)
+                .catch_up_to(certificate.vote.sequence, least, self)
                 .await
         {
             tracing::warn!(

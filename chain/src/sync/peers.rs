@@ -19,7 +19,7 @@ use crate::network::{Peers, Request, Response};
 use crate::storage::snapshots::{NextFile, SnapshotDownload};
 
 /// Number of passes over all peers before catch-up fails. Consensus then requests it again.
-const ROUNDS: usize = 20;
+const MAX_PASSES_OVER_PEERS: usize = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long to wait for the first peer to connect. Peers reject a restarted validator while the connections
 /// of its previous process linger.
@@ -56,12 +56,12 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
     let mut last_error = String::from("no peer is connected");
     let mut failures: BTreeMap<PublicKey, u32> = BTreeMap::new();
 
-    for _ in 0..ROUNDS {
+    for _ in 0..MAX_PASSES_OVER_PEERS {
         if ledger.state().head().sequence >= wanted {
             return Ok(());
         }
 
-        let mut connected = peers.connected();
+        let mut connected = peers.connected_validators();
         // Try the peers with the fewest failures first.
         connected.sort_by_key(|peer| failures.get(peer).copied());
         for peer in connected {
@@ -73,7 +73,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
                 );
                 *failures.entry(peer).or_default() += 1;
             }
-            if ledger.restored() > wanted {
+            if ledger.restored_snapshot_height() > wanted {
                 return Ok(());
             }
 
@@ -142,7 +142,7 @@ async fn fetch_file(
 }
 
 /// Downloads the next file of a snapshot from a peer, and verifies it.
-async fn fetch_next(
+async fn fetch_next_snapshot_file(
     peer: &PublicKey,
     peers: &Peers,
     next: &NextFile,
@@ -164,15 +164,17 @@ pub(crate) async fn fetch_from_any(
     fetching: &mut SnapshotDownload,
 ) -> Result<(), String> {
     let begun = Instant::now();
-    while peers.connected().is_empty() && begun.elapsed() < FIRST_PEER_TIMEOUT {
+    while peers.connected_validators().is_empty() && begun.elapsed() < FIRST_PEER_TIMEOUT {
         tokio::time::sleep(RETRY_DELAY).await;
     }
 
     let mut last_error = String::from("no peer is connected");
-    let mut connected = peers.connected();
+    let mut connected = peers.connected_validators();
     connected.sort_by_key(|peer| fetching.failed_peers.contains(peer));
     for peer in connected {
-        match fetch_next(&peer, peers, next, fetching, &mut TransferRate::default()).await {
+        match fetch_next_snapshot_file(&peer, peers, next, fetching, &mut TransferRate::default())
+            .await
+        {
             Ok(()) => return Ok(()),
             Err(why) => {
                 tracing::warn!(
@@ -216,8 +218,10 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
         SnapshotDownload::begin(snapshots.clone(), *offered, ledger.client.clone()).await?;
     let mut pace = TransferRate::default();
     while let Some(next) = fetching.next() {
-        syncer.status.record_fetching(fetching.progress());
-        fetch_next(peer, peers, &next, &mut fetching, &mut pace).await?;
+        syncer
+            .status
+            .record_snapshot_download_progress(fetching.progress());
+        fetch_next_snapshot_file(peer, peers, &next, &mut fetching, &mut pace).await?;
     }
 
     executor.restore(fetching.finish().await?).await?;
@@ -247,7 +251,7 @@ async fn sync_from(
         Response::Nothing => return Err("the peer does not have the requested checkpoint".into()),
         _ => return Err("the peer sent an unexpected response to a checkpoint request".into()),
     };
-    let trusted = TrustedCheckpoint::matching(&checkpoint, certificate)?;
+    let trusted = TrustedCheckpoint::from_verified_certificate(&checkpoint, certificate)?;
 
     let ask = async |from: u64| {
         let request = Request::Blocks {
@@ -283,7 +287,7 @@ async fn sync_from(
         );
 
         let checked = trusted
-            .prove_run(&ledger.chain, next, &blocks, &path)?
+            .prove_consecutive_blocks(&ledger.chain, next, &blocks, &path)?
             .check_extends(&blocks, ledger);
         if let Err(Rejection::Detached(_)) = checked {
             // The certified blocks do not continue from the local head. Fetch again from just after
@@ -292,7 +296,7 @@ async fn sync_from(
             let first = Sequence(ledger.heights().stable).next();
             let (blocks, path, _) = ask(first.0).await?;
             trusted
-                .prove_run(&ledger.chain, first, &blocks, &path)?
+                .prove_consecutive_blocks(&ledger.chain, first, &blocks, &path)?
                 .check_extends(&blocks, ledger)?;
         }
         checked?;

@@ -21,11 +21,11 @@ impl SyncStatus {
 
     pub(crate) fn record_progress(&self, now: Option<Progress>) {
         let mut known = self.step.lock().unwrap_or_else(PoisonError::into_inner);
-        *known = now.map(|now| TimedStep::after(*known, now));
+        *known = now.map(|now| TimedStep::continue_or_restart(*known, now));
     }
 
     /// Records how many files of a snapshot have arrived.
-    pub(super) fn record_fetching(&self, (done, of): (u64, u64)) {
+    pub(super) fn record_snapshot_download_progress(&self, (done, of): (u64, u64)) {
         self.record_progress(Some(Progress {
             step: "fetching the state",
             done,
@@ -66,7 +66,7 @@ pub(crate) struct TimedStep {
 impl TimedStep {
     /// Updates `before` with new progress. Restarts the estimate if the step has changed or progress has gone
     /// backwards.
-    pub(crate) fn after(before: Option<Self>, now: Progress) -> Self {
+    pub(crate) fn continue_or_restart(before: Option<Self>, now: Progress) -> Self {
         match before.filter(|before| before.now.step == now.step && before.now.done <= now.done) {
             Some(before) => Self { now, ..before },
             None => Self {

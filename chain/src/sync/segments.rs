@@ -13,14 +13,14 @@ use wmall_rbft::Sequence;
 use wmall_traces::Frame;
 
 use super::Syncer;
-use super::archive::{ArchiveMemory, ArchiveRecovery};
+use super::archive::{ArchiveCatchUpState, ArchiveRecovery};
 use super::progress::Progress;
 use super::verifier::ProvenBlock;
-use crate::archive::buckets::Buckets;
+use crate::archive::buckets::ArchiveBuckets;
 use crate::archive::candidates::NameSet;
 use crate::archive::error::ArchiveError;
 use crate::archive::proofs::follow_epochs;
-use crate::archive::segments::{last_header, max_segment_bytes, next_file};
+use crate::archive::segments::{find_file_containing, last_header, max_segment_bytes};
 use crate::fault_point::FaultPoint;
 use crate::storage::ledger::Ledger;
 
@@ -45,14 +45,14 @@ impl ArchiveRecovery {
     /// file.
     pub(super) async fn replay_segments(
         &self,
-        buckets: &Buckets,
-        known: &mut ArchiveMemory,
+        buckets: &ArchiveBuckets,
+        known: &mut ArchiveCatchUpState,
         wanted: Sequence,
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {
         let mut failures = 0;
         let mut prefetched: Option<FetchedSegment> = None;
-        let ArchiveMemory {
+        let ArchiveCatchUpState {
             client, invalid, ..
         } = known;
 
@@ -65,7 +65,14 @@ impl ArchiveRecovery {
             let (name, fetched) = match prefetched.take() {
                 Some(fetched) => (fetched.name, Ok(fetched)),
                 None => {
-                    match next_file(buckets, invalid, &self.rule, (height.next(), wanted)).await? {
+                    match find_file_containing(
+                        buckets,
+                        invalid,
+                        &self.rule,
+                        (height.next(), wanted),
+                    )
+                    .await?
+                    {
                         Some(name) => (name, self.fetch(&name, buckets, &syncer.ledger).await),
                         None => return Ok(()),
                     }
@@ -127,13 +134,13 @@ impl ArchiveRecovery {
         wanted: Sequence,
         ledger: &Ledger,
     ) -> Result<u64, ArchiveError> {
-        let buckets = Buckets::open(&self.store, ledger).await?;
+        let buckets = ArchiveBuckets::open(&self.store, ledger).await?;
         let invalid = NameSet::default();
         let mut next = Sequence(1);
         let mut bytes = 0;
 
         while next <= wanted {
-            let name = next_file(&buckets, &invalid, &self.rule, (next, wanted)).await?;
+            let name = find_file_containing(&buckets, &invalid, &self.rule, (next, wanted)).await?;
             let FetchedSegment { path, last, .. } = self
                 .fetch(&name.ok_or(ArchiveError::Block(next))?, &buckets, ledger)
                 .await?;
@@ -150,7 +157,7 @@ impl ArchiveRecovery {
     /// they are handled then.
     async fn prefetch(
         &self,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
         invalid: &NameSet,
         range: (Sequence, Sequence),
         ledger: &Ledger,
@@ -158,7 +165,7 @@ impl ArchiveRecovery {
         if range.0 > range.1 {
             return None;
         }
-        let name = next_file(buckets, invalid, &self.rule, range)
+        let name = find_file_containing(buckets, invalid, &self.rule, range)
             .await
             .ok()??;
         self.fetch(&name, buckets, ledger).await.ok()
@@ -180,7 +187,7 @@ impl ArchiveRecovery {
     async fn fetch(
         &self,
         name: &ArchiveName,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
         ledger: &Ledger,
     ) -> Result<FetchedSegment, ArchiveError> {
         let fetched = wmall_transport::progress::timeout(
@@ -194,7 +201,7 @@ impl ArchiveRecovery {
     async fn fetch_without_timeout(
         &self,
         name: &ArchiveName,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
         ledger: &Ledger,
     ) -> Result<FetchedSegment, ArchiveError> {
         let _frame = Frame::enter("fetching a segment");
@@ -243,7 +250,7 @@ impl ArchiveRecovery {
         &self,
         FetchedSegment { path, last, .. }: FetchedSegment,
         wanted: Sequence,
-        buckets: &Buckets,
+        buckets: &ArchiveBuckets,
         client: &mut LightClient,
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use wmall_rbft::Sequence;
 
 use crate::archive::ArchiveStatus;
-use crate::mempool::{Mempool, Source};
+use crate::mempool::{Mempool, TransactionSource};
 use crate::network::{Request, Response};
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 
 /// Size in bytes at which a response with blocks or file data is cut off. The last block may exceed it.
-const RESPONSE_BYTES: usize = 2 << 20;
+const TARGET_RESPONSE_BYTES: usize = 2 << 20;
 
-const RESPONSE_BLOCKS: u64 = 256;
+const MAX_BLOCKS_PER_RESPONSE: u64 = 256;
 
 pub(crate) struct PeerRequestHandler {
     pub(crate) mempool: Arc<Mempool>,
@@ -27,7 +27,7 @@ pub(crate) struct PeerRequestHandler {
 
 impl PeerRequestHandler {
     /// Handles one request from a peer. May block on disk reads.
-    pub(crate) fn respond(&self, request: Request, source: &Source) -> Response {
+    pub(crate) fn respond(&self, request: Request, source: &TransactionSource) -> Response {
         match request {
             // A validator that has diverged from the quorum must not serve its state.
             _ if self.consensus.is_diverged(&self.ledger) => Response::Nothing,
@@ -55,9 +55,12 @@ impl PeerRequestHandler {
                         .collect(),
                 )
             }
-            Request::Segment => self.archive.segment().map_or(Response::Nothing, |start| {
-                Response::Segment(Box::new(start))
-            }),
+            Request::Segment => self
+                .archive
+                .open_segment_start()
+                .map_or(Response::Nothing, |start| {
+                    Response::Segment(Box::new(start))
+                }),
             Request::Snapshot => {
                 let newest = self.ledger.snapshots.newest();
                 newest.map_or(Response::Nothing, |newest| {
@@ -79,7 +82,8 @@ fn read_part(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
     let mut file = File::open(path)?;
     let mut bytes = Vec::new();
     file.seek(SeekFrom::Start(offset))?;
-    file.take(RESPONSE_BYTES as u64).read_to_end(&mut bytes)?;
+    file.take(TARGET_RESPONSE_BYTES as u64)
+        .read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
@@ -92,13 +96,16 @@ fn blocks_response(
 ) -> Result<Response, wmall_ledger::StateError> {
     let mut found = Vec::new();
     let mut bytes = 0;
-    for height in from..=checkpoint.0.min(from.saturating_add(RESPONSE_BLOCKS)) {
+    for height in from..=checkpoint
+        .0
+        .min(from.saturating_add(MAX_BLOCKS_PER_RESPONSE))
+    {
         let Some(block) = ledger.blocks.read(Sequence(height))? else {
             break;
         };
         bytes += block.payload_bytes();
         found.push(block);
-        if bytes >= RESPONSE_BYTES {
+        if bytes >= TARGET_RESPONSE_BYTES {
             break;
         }
     }

@@ -48,7 +48,7 @@ pub(super) struct TrustedCheckpoint<'a>(&'a Checkpoint);
 
 impl<'a> TrustedCheckpoint<'a> {
     /// Trusts a checkpoint that matches a certificate which the caller has already verified.
-    pub(super) fn matching(
+    pub(super) fn from_verified_certificate(
         checkpoint: &'a Checkpoint,
         verified: &Certificate,
     ) -> Result<Self, Rejection> {
@@ -61,7 +61,7 @@ impl<'a> TrustedCheckpoint<'a> {
     }
 
     /// Trusts a checkpoint after verifying its signatures. `client` must know the validators of its epoch.
-    pub(super) fn signed(
+    pub(super) fn verify_signatures(
         certified: &'a CertifiedCheckpoint,
         client: &LightClient,
     ) -> Result<Self, Rejection> {
@@ -88,7 +88,7 @@ impl<'a> TrustedCheckpoint<'a> {
     ///
     /// A segment needs only [`Self::prove`], because its reader derives each header from the block's content and
     /// from the previous header.
-    pub(super) fn prove_run(
+    pub(super) fn prove_consecutive_blocks(
         &self,
         chain: &ChainId,
         first: Sequence,
@@ -137,7 +137,7 @@ impl ProvenBlock {
         }
         let before = Sequence(header.sequence.0.saturating_sub(1));
         ledger
-            .check_final(before, &header.parent)
+            .check_for_fork_at(before, &header.parent)
             .map_err(Rejection::Fork)
     }
 
@@ -184,7 +184,7 @@ mod tests {
         let ledger = ledger_with_blocks(&mut chain).await;
 
         let certified = ledger.state().stable().cloned().unwrap();
-        let trusted = TrustedCheckpoint::signed(&certified, &ledger.client).unwrap();
+        let trusted = TrustedCheckpoint::verify_signatures(&certified, &ledger.client).unwrap();
         let blocks: Vec<_> = (1..=3)
             .map(|n| ledger.blocks.read(Sequence(n)).unwrap().unwrap())
             .collect();
@@ -192,8 +192,9 @@ mod tests {
             .blocks
             .prove(3, certified.checkpoint.sequence)
             .unwrap();
-        let prove =
-            |blocks: &[StoredBlock]| trusted.prove_run(&ledger.chain, Sequence(1), blocks, &path);
+        let prove = |blocks: &[StoredBlock]| {
+            trusted.prove_consecutive_blocks(&ledger.chain, Sequence(1), blocks, &path)
+        };
 
         let proven = prove(&blocks).unwrap();
         assert_eq!(proven.check_extends(&blocks, &ledger), Ok(()));
@@ -216,7 +217,7 @@ mod tests {
 
         // To the ledger of another chain, these blocks are a conflicting history.
         let foreign = ledger_with_blocks(&mut other).await;
-        assert!(TrustedCheckpoint::signed(&certified, &foreign.client).is_err());
+        assert!(TrustedCheckpoint::verify_signatures(&certified, &foreign.client).is_err());
         assert!(matches!(
             proven.check_extends(&blocks[1..], &foreign),
             Err(Rejection::Fork(_))

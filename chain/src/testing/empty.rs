@@ -11,7 +11,7 @@ use wmall_rbft::Sequence;
 use super::Outcome;
 use crate::network::{Peers, queues};
 use crate::node::init::init;
-use crate::node::start::{open, real_disks};
+use crate::node::start::{open_data_dir, real_disks};
 use crate::rpc::Api;
 use crate::storage::ledger::Ledger;
 use crate::sync::ArchiveRecovery;
@@ -42,15 +42,19 @@ impl EmptyValidator {
         init(&config, InitOptions::default())?;
 
         let key = KeyFile::load(&config.raw.key)?;
-        let parts = open(&config, &real_disks(&config.raw.data_dir), &key, genesis)?.parts;
+        let parts = open_data_dir(&config, &real_disks(&config.raw.data_dir), &key, genesis)?.parts;
         let peers = Peers::bind(
             address,
             key.clone(),
-            parts.network(),
+            parts.network_handles(),
             queues().0,
             Arc::default(),
         )?;
-        let api = Api::new(&config.raw, &key, parts.rpc(peers, parts.reader(None)));
+        let api = Api::new(
+            &config.raw,
+            &key,
+            parts.rpc_handles(peers, parts.reader(None)),
+        );
 
         Ok(Self {
             api,

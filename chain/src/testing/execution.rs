@@ -8,7 +8,7 @@ use wmall_chain_runtime::{Modules, Sections, launch};
 use wmall_ledger::{Block, Genesis, Key, Writes, execute, read_batch, split_batch};
 
 use super::Outcome;
-use crate::signatures::check_each;
+use crate::signatures::decode_and_verify_transactions;
 
 /// Executes blocks from block 1 on an in-memory state, and checks that each reproduces its header. Returns
 /// the number of transactions that took effect, and the elapsed time.
@@ -39,7 +39,7 @@ pub fn execute_blocks(
         let mut transactions = Vec::new();
         for batch in &stored.batches {
             if verify_signatures {
-                check_each(&chain, &split_batch(&batch.payload)?)
+                decode_and_verify_transactions(&chain, &split_batch(&batch.payload)?)
                     .into_iter()
                     .collect::<Result<Vec<_>, _>>()?;
             }

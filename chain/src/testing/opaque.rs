@@ -15,13 +15,13 @@ use wmall_runtime::Shutdown;
 
 use super::Outcome;
 use crate::Config;
-use crate::mempool::Source;
-use crate::node::parts::Parts;
-use crate::node::run::run_on;
+use crate::mempool::TransactionSource;
+use crate::node::parts::ValidatorParts;
+use crate::node::run::run_on_disks;
 use crate::node::start::real_disks;
 
 /// Number of opaque transactions in one envelope.
-pub const OPAQUE_AT_ONCE: usize = 126;
+pub const OPAQUE_TRANSACTIONS_PER_ENVELOPE: usize = 126;
 const OPAQUE_BYTES: usize = 512;
 /// Number of envelopes (real transactions that each carry many opaque ones) that fill one batch.
 /// They are submitted together.
@@ -38,10 +38,10 @@ pub async fn run_with_opaque_load(
 ) -> Outcome<()> {
     let (parts_sender, parts) = oneshot::channel();
     let disks = real_disks(&config.raw.data_dir);
-    let running = run_on(config, disks, Shutdown::new(), parts_sender);
+    let running = run_on_disks(config, disks, Shutdown::new(), parts_sender);
     let loading = wmall_tasks::spawn(async move {
         let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
-        load(&parts, max_in_flight.max(ENVELOPES_PER_BATCH), ordered).await
+        generate_load(&parts, max_in_flight.max(ENVELOPES_PER_BATCH), ordered).await
     });
 
     tokio::select! {
@@ -50,7 +50,11 @@ pub async fn run_with_opaque_load(
     }
 }
 
-async fn load(parts: &Parts, max_in_flight: usize, ordered: fn(Duration)) -> Outcome<()> {
+async fn generate_load(
+    parts: &ValidatorParts,
+    max_in_flight: usize,
+    ordered: fn(Duration),
+) -> Outcome<()> {
     let mut heights = parts.ledger.subscribe();
     let mut in_flight = VecDeque::new();
     loop {
@@ -59,7 +63,10 @@ async fn load(parts: &Parts, max_in_flight: usize, ordered: fn(Duration)) -> Out
             let envelopes = (0..ENVELOPES_PER_BATCH)
                 .map(|_| envelope(parts))
                 .collect::<Outcome<Vec<_>>>()?;
-            for answer in parts.mempool.submit(&envelopes, &Source::default()) {
+            for answer in parts
+                .mempool
+                .submit(&envelopes, &TransactionSource::default())
+            {
                 match (answer.id, answer.refused) {
                     (Some(id), None) => in_flight.push_back((since, TransactionId(id.0))),
                     (_, why) => return Err(why.unwrap_or_default().into()),
@@ -68,19 +75,19 @@ async fn load(parts: &Parts, max_in_flight: usize, ordered: fn(Duration)) -> Out
         }
 
         heights.changed().await?;
-        while let Some((since, _)) =
-            in_flight.pop_front_if(|(_, id)| matches!(parts.mempool.find(id), Some((_, Some(_)))))
-        {
+        while let Some((since, _)) = in_flight.pop_front_if(|(_, id)| {
+            matches!(parts.mempool.find_transaction(id), Some((_, Some(_))))
+        }) {
             ordered(since.elapsed());
         }
     }
 }
 
 /// Builds an envelope. Each has its own sender, so that none waits for another's nonce.
-fn envelope(parts: &Parts) -> Outcome<Vec<u8>> {
+fn envelope(parts: &ValidatorParts) -> Outcome<Vec<u8>> {
     let body = Record {
         topic: "opaque".into(),
-        data: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES],
+        data: vec![7; OPAQUE_TRANSACTIONS_PER_ENVELOPE * OPAQUE_BYTES],
     }
     .body();
     let key = KeyFile::generate()?;

@@ -97,7 +97,7 @@ fn foreign_or_copied_vote_log_is_treated_as_lost() {
     let chain = Chain::new(4);
     let has_forgotten = |i: usize| {
         let key = KeyFile::load(&chain.configs[i].raw.key).unwrap();
-        let opened = open(
+        let opened = open_data_dir(
             &chain.configs[i],
             &real_disks(&chain.data_dir(i)),
             &key,

@@ -11,7 +11,7 @@ use wmall_journal::{Disk, DiskFile};
 
 use super::*;
 use crate::network::lying;
-use crate::node::start::Disks;
+use crate::node::start::LogDiskOpener;
 
 /// One log's directory on a simulated disk. All logs share the disk, so that they fail together.
 struct SimDirectory(SimDisk, &'static str);
@@ -79,7 +79,7 @@ impl Chain {
     }
 }
 
-pub(super) fn simulated_disks(disk: &SimDisk) -> Disks {
+pub(super) fn simulated_disks(disk: &SimDisk) -> LogDiskOpener {
     let disk = disk.clone();
     Arc::new(move |log| Ok(Arc::new(SimDirectory(disk.clone(), log)) as Arc<dyn Disk>))
 }

@@ -40,7 +40,7 @@ impl GoldenChain {
 
     fn open(&self, disk: &SimDisk) -> Result<OpenedDataDir, RunError> {
         let key = KeyFile::load(&self.config.raw.key).unwrap();
-        open(
+        open_data_dir(
             &self.config,
             &crash::simulated_disks(disk),
             &key,
@@ -101,9 +101,9 @@ impl GoldenChain {
         let batches = stored.iter().map(decode).collect();
         let added = opened
             .parts
-            .extender()
+            .chain_extender()
             .add_block(&proposal, batches, stored, None)?;
-        Ok(opened.parts.extender().finish_block(added)?.state)
+        Ok(opened.parts.chain_extender().finish_block(added)?.state)
     }
 }
 
@@ -265,7 +265,7 @@ fn replay_flushes_a_few_large_checkpoints() {
             .state_mut()
             .apply_block(&header, writes, true)
             .unwrap();
-        opened.parts.extender().must_flush_state()
+        opened.parts.chain_extender().must_flush_state()
     });
     assert_eq!(
         must_flush,

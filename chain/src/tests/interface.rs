@@ -205,7 +205,7 @@ async fn slow_subscriber_is_dropped_with_resume_height() {
     let peers = Peers::bind(
         free_addresses(1)[0],
         chain.user.clone(),
-        parts.network(),
+        parts.network_handles(),
         crate::network::queues().0,
         Arc::default(),
     )
@@ -213,7 +213,7 @@ async fn slow_subscriber_is_dropped_with_resume_height() {
     let methods = Api::new(
         &chain.configs[0].raw,
         &chain.user,
-        parts.rpc(peers, parts.reader(None)),
+        parts.rpc_handles(peers, parts.reader(None)),
     )
     .into_rpc();
 

@@ -56,7 +56,7 @@ async fn successor_chain_inherits_last_state() {
     assert_eq!(
         (
             reopened.ledger.state().head().sequence,
-            reopened.ledger.blocks.first()
+            reopened.ledger.blocks.first_retained_height()
         ),
         (running, running.next())
     );
@@ -262,7 +262,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         None::<std::iter::Empty<_>>
     });
     peer_snapshots
-        .begin_log(&snapshot, &blocks.unwrap())
+        .restart_block_log_after(&snapshot, &blocks.unwrap())
         .unwrap();
     std::fs::remove_dir_all(log.path().join("index")).unwrap();
     let blocks = BlockLog::open(log.path(), disk, &chain.genesis.id(), || {
@@ -291,7 +291,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     (1..=sequence.0).for_each(|height| prove(&blocks, height));
 
     // A pruned block can still be proven.
-    assert_eq!(parts.ledger.blocks.first(), Sequence(1));
+    assert_eq!(parts.ledger.blocks.first_retained_height(), Sequence(1));
     let hash = parts
         .ledger
         .blocks
@@ -304,7 +304,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     parts.ledger.blocks.prune(Sequence(5)).unwrap();
     assert_eq!(
         (
-            parts.ledger.blocks.first(),
+            parts.ledger.blocks.first_retained_height(),
             parts.ledger.blocks.read(Sequence(4)).unwrap()
         ),
         (Sequence(5), None)
@@ -373,7 +373,7 @@ async fn state_past_stable_is_neither_proven_nor_copied() {
         };
         let done = wmall_ledger::execute(&wmall_chain_runtime::Modules, &*state, &block).unwrap();
         state.apply_block(&done.header, done.writes, true).unwrap();
-        state.settle().unwrap();
+        state.write_older_layers_to_database().unwrap();
     }
 
     let rejected = client.account_proof(user).await.unwrap_err();

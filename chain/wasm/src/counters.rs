@@ -8,11 +8,13 @@
 use wasm_encoder::{BlockType, Encode, InstructionSink};
 use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
 
-use crate::limits::{FRAME_OVERHEAD, InvalidCode, MAX_STACK, PAGE_STEPS, at_most};
+use crate::limits::{
+    FRAME_OVERHEAD, InvalidCode, MAX_STACK, STEPS_PER_MEMORY_PAGE, check_count_limit,
+};
 
 /// Cost in steps of the instructions injected at a function's entry, and in each loop iteration.
-const ENTRY_STEPS: u64 = 32;
-const LOOP_STEPS: u64 = 8;
+const FUNCTION_ENTRY_STEP_COST: u64 = 32;
+const LOOP_ITERATION_STEP_COST: u64 = 8;
 
 /// The indexes of the injected globals, and the module's memory limit.
 #[derive(Clone, Copy)]
@@ -39,7 +41,7 @@ enum Injection {
     Leave,
 }
 
-fn steps_of(operator: &Operator<'_>) -> Result<u64, InvalidCode> {
+fn step_cost_of(operator: &Operator<'_>) -> Result<u64, InvalidCode> {
     use Operator::*;
     Ok(match operator {
         MemoryInit { .. }
@@ -86,7 +88,7 @@ fn trap_if(code: &mut InstructionSink<'_>) {
 impl Counters {
     /// Emits code that pops a cost and the remaining steps, stores their difference in the step
     /// counter, and traps if it is negative.
-    fn deduct(self, code: &mut InstructionSink<'_>) {
+    fn emit_step_deduction(self, code: &mut InstructionSink<'_>) {
         trap_if(
             code.i64_sub()
                 .global_set(self.steps)
@@ -97,10 +99,10 @@ impl Counters {
     }
 
     fn charge(self, code: &mut InstructionSink<'_>, steps: u64) {
-        self.deduct(code.global_get(self.steps).i64_const(steps as i64));
+        self.emit_step_deduction(code.global_get(self.steps).i64_const(steps as i64));
     }
 
-    fn move_stack(self, code: &mut InstructionSink<'_>, by: i32) {
+    fn emit_stack_counter_change(self, code: &mut InstructionSink<'_>, by: i32) {
         code.global_get(self.stack)
             .i32_const(by)
             .i32_add()
@@ -111,7 +113,7 @@ impl Counters {
     /// on the stack.
     fn charge_length(self, code: &mut InstructionSink<'_>) {
         code.global_set(self.operand).global_get(self.operand);
-        self.deduct(
+        self.emit_step_deduction(
             code.global_get(self.steps)
                 .global_get(self.operand)
                 .i64_extend_i32_u()
@@ -135,7 +137,7 @@ impl Counters {
         code.global_get(self.steps)
             .global_get(self.operand)
             .i64_extend_i32_u();
-        self.deduct(code.i64_const(PAGE_STEPS as i64).i64_mul());
+        self.emit_step_deduction(code.i64_const(STEPS_PER_MEMORY_PAGE as i64).i64_mul());
     }
 
     /// Validates a function of `module`, and appends it to `out` with its counters. Returns the size of its frame.
@@ -149,7 +151,7 @@ impl Counters {
     ) -> Result<u32, InvalidCode> {
         for group in body.get_locals_reader()? {
             let (count, kind) = group?;
-            at_most(
+            check_count_limit(
                 count.saturating_add(validator.len_locals()),
                 128,
                 "locals in a function",
@@ -162,7 +164,7 @@ impl Counters {
         // `regions` holds the step cost of the function body (index 0) and of each loop body.
         // `open` holds, for each block that has not ended yet, the index of the region that pays
         // for it.
-        let mut regions = vec![ENTRY_STEPS + u64::from(validator.len_locals())];
+        let mut regions = vec![FUNCTION_ENTRY_STEP_COST + u64::from(validator.len_locals())];
         let mut open = Vec::new();
         let mut edits = Vec::new();
         let mut height = 0;
@@ -176,17 +178,17 @@ impl Counters {
             }
             validator.op(offset, &operator)?;
             height = height.max(validator.operand_stack_height());
-            at_most(height, 64, "operands on the stack")?;
-            at_most(open.len(), 128, "nested blocks")?;
+            check_count_limit(height, 64, "operands on the stack")?;
+            check_count_limit(open.len(), 128, "nested blocks")?;
 
             let region = open.last().copied().unwrap_or(0);
-            regions[region] += steps_of(&operator)?;
+            regions[region] += step_cost_of(&operator)?;
             match operator {
                 Operator::Block { .. } | Operator::If { .. } => open.push(region),
                 Operator::Loop { .. } => {
                     edits.push((reader.original_position(), Injection::Charge(regions.len())));
                     open.push(regions.len());
-                    regions.push(LOOP_STEPS);
+                    regions.push(LOOP_ITERATION_STEP_COST);
                 }
                 Operator::End => drop(open.pop()),
                 Operator::Return => edits.push((offset, Injection::Leave)),
@@ -205,7 +207,7 @@ impl Counters {
         let mut bytes = module[body.range().start..copied].to_vec();
         let code = &mut InstructionSink::new(&mut bytes);
         self.charge(code, regions[0]);
-        self.move_stack(code, frame as i32);
+        self.emit_stack_counter_change(code, frame as i32);
         trap_if(
             code.global_get(self.stack)
                 .i32_const(MAX_STACK as i32)
@@ -223,7 +225,7 @@ impl Counters {
                 Injection::Charge(region) => self.charge(code, regions[region]),
                 Injection::Bulk => self.charge_length(code),
                 Injection::Grow => self.charge_pages(code),
-                Injection::Leave => self.move_stack(code, -(frame as i32)),
+                Injection::Leave => self.emit_stack_counter_change(code, -(frame as i32)),
             }
         }
 

@@ -16,7 +16,8 @@ use wasmparser::{
 use crate::counters::Counters;
 use crate::host::Function;
 use crate::limits::{
-    InvalidCode, MAX_CODE, MAX_PAGES, PAGE_STEPS, STEPS_PER_WORK, at_most, is_method,
+    InvalidCode, MAX_CODE, MAX_PAGES, STEPS_PER_MEMORY_PAGE, STEPS_PER_WORK, check_count_limit,
+    is_method,
 };
 
 /// The exports that instrumenting adds. No method can have these names.
@@ -27,12 +28,12 @@ pub(crate) const START_EXPORT: &str = "host.start";
 const FEATURES: WasmFeatures = WasmFeatures::MUTABLE_GLOBAL
     .union(WasmFeatures::SIGN_EXTENSION)
     .union(WasmFeatures::BULK_MEMORY);
-const MAX_INSTRUMENTED: u64 = 96 << 10;
+const MAX_INSTRUMENTED_CODE_BYTES: u64 = 96 << 10;
 /// Work charged for loading a module: a base cost, a cost per byte of instrumented code, and a cost
 /// per declared item.
-const MODULE_WORK: u64 = 1024;
-const BYTE_WORK: u64 = 3;
-const ITEM_WORK: u64 = 32;
+const BASE_LOAD_WORK: u64 = 1024;
+const LOAD_WORK_PER_CODE_BYTE: u64 = 3;
+const LOAD_WORK_PER_SECTION_ITEM: u64 = 32;
 
 /// A valid module with its counters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -98,7 +99,7 @@ impl Rewriter {
                     self.types.push(kind?);
                 }
                 self.types.iter().try_for_each(|kind| {
-                    at_most(kind.params().len(), 16, "parameters in a function")
+                    check_count_limit(kind.params().len(), 16, "parameters in a function")
                 })?;
                 (all.count(), 128, "types")
             }
@@ -111,8 +112,8 @@ impl Rewriter {
             _ => return Ok(()),
         };
 
-        self.output.load_work += ITEM_WORK * u64::from(count);
-        at_most(count, max, what)
+        self.output.load_work += LOAD_WORK_PER_SECTION_ITEM * u64::from(count);
+        check_count_limit(count, max, what)
     }
 
     /// Reads a section that has passed validation.
@@ -140,14 +141,15 @@ impl Rewriter {
             }
             Payload::FunctionSection(all) => self.functions.extend(all.into_iter().flatten()),
             Payload::TableSection(all) => {
-                all.into_iter()
-                    .try_for_each(|table| at_most(table?.ty.initial, 512, "table entries"))?;
+                all.into_iter().try_for_each(|table| {
+                    check_count_limit(table?.ty.initial, 512, "table entries")
+                })?;
             }
             Payload::ElementSection(all) => {
                 all.into_iter()
                     .try_for_each(|element| match element?.items {
                         ElementItems::Functions(items) => {
-                            at_most(items.count(), 512, "table entries")
+                            check_count_limit(items.count(), 512, "table entries")
                         }
                         ElementItems::Expressions(..) => {
                             Err(InvalidCode::Unsupported("element expressions"))
@@ -156,9 +158,10 @@ impl Rewriter {
             }
             Payload::MemorySection(all) => {
                 for memory in all.into_iter().flatten() {
-                    at_most(memory.initial, MAX_PAGES, "pages of memory")?;
+                    check_count_limit(memory.initial, MAX_PAGES, "pages of memory")?;
                     self.max_pages = Some(memory.maximum.unwrap_or(MAX_PAGES).min(MAX_PAGES));
-                    self.output.load_work += memory.initial * PAGE_STEPS / STEPS_PER_WORK;
+                    self.output.load_work +=
+                        memory.initial * STEPS_PER_MEMORY_PAGE / STEPS_PER_WORK;
                 }
             }
             Payload::GlobalSection(all) => {
@@ -231,7 +234,8 @@ impl Rewriter {
         }
         sections.insert(SectionId::Global.into(), self.globals.section());
         sections.insert(SectionId::Export.into(), self.exports.section());
-        self.output.load_work += MODULE_WORK + BYTE_WORK * self.bodies.bytes.len() as u64;
+        self.output.load_work +=
+            BASE_LOAD_WORK + LOAD_WORK_PER_CODE_BYTE * self.bodies.bytes.len() as u64;
         sections.insert(SectionId::Code.into(), self.bodies.section());
 
         let mut module = Module::new();
@@ -251,7 +255,7 @@ impl Rewriter {
 ///
 /// Returns [`InvalidCode`] if the module is malformed, exceeds a limit, or uses floats or another unsupported feature.
 pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
-    at_most(code.len(), MAX_CODE as u64, "bytes")?;
+    check_count_limit(code.len(), MAX_CODE as u64, "bytes")?;
     if !Parser::is_core_wasm(code) {
         return Err(InvalidCode::NotWasm);
     }
@@ -280,9 +284,9 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
                 rewriter.bodies.push(),
             )?;
             rewriter.output.load_work += u64::from(frame);
-            at_most(
+            check_count_limit(
                 rewriter.bodies.bytes.len(),
-                MAX_INSTRUMENTED,
+                MAX_INSTRUMENTED_CODE_BYTES,
                 "bytes of code with its counters",
             )?;
         }

@@ -12,7 +12,7 @@ pub(crate) const FRAME_OVERHEAD: u32 = 16;
 /// simple instruction takes one step.
 pub(crate) const STEPS_PER_WORK: u64 = 8;
 /// Steps charged for each new page of memory.
-pub(crate) const PAGE_STEPS: u64 = 16 << 10;
+pub(crate) const STEPS_PER_MEMORY_PAGE: u64 = 16 << 10;
 
 /// Why a module cannot be deployed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,7 +45,7 @@ impl From<wasmparser::BinaryReaderError> for InvalidCode {
     }
 }
 
-pub(crate) fn at_most(
+pub(crate) fn check_count_limit(
     count: impl TryInto<u64>,
     max: u64,
     what: &'static str,

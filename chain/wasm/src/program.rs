@@ -17,9 +17,9 @@ use crate::limits::{FRAME_OVERHEAD, InvalidCode, MAX_STACK, STEPS_PER_WORK};
 
 /// Base work charged for calling a host function. Each byte of its request and response costs one
 /// more unit.
-const HOST_WORK: u64 = 64;
-const MAX_REQUEST: usize = 2048;
-const MAX_CACHED: usize = 128;
+const BASE_WORK_PER_HOST_CALL: u64 = 64;
+const MAX_HOST_REQUEST_BYTES: usize = 2048;
+const MAX_CACHED_PROGRAMS: usize = 128;
 
 /// A compiled module.
 pub struct Program {
@@ -97,7 +97,7 @@ impl ResourceLimiter for AllocationObserver {
 }
 
 /// The host's state during one call of a contract.
-struct Session<'a> {
+struct ContractCallState<'a> {
     host: &'a mut dyn Host,
     /// The step counter and the memory. `None` until the module is instantiated.
     exports: Option<(Global, Memory)>,
@@ -110,7 +110,10 @@ struct Session<'a> {
 
 /// Charges the host for `work` and for the steps used since the previous call, then resets the step
 /// counter to the remaining budget.
-fn settle<'a>(mut store: impl AsContextMut<Data = Session<'a>>, work: u64) -> Result<(), Stop> {
+fn charge_and_refill_step_counter<'a>(
+    mut store: impl AsContextMut<Data = ContractCallState<'a>>,
+    work: u64,
+) -> Result<(), Stop> {
     let mut store = store.as_context_mut();
     let (counter, _) = store.data().exports.ok_or(Stop)?;
     let left = counter.get(&store).i64().ok_or(Stop)?;
@@ -131,12 +134,12 @@ fn settle<'a>(mut store: impl AsContextMut<Data = Session<'a>>, work: u64) -> Re
 
 /// Serves a host function, and returns the length of the response.
 fn call_host(
-    mut caller: Caller<'_, Session<'_>>,
+    mut caller: Caller<'_, ContractCallState<'_>>,
     function: Function,
     start: u32,
     length: u32,
 ) -> Result<u32, Stop> {
-    settle(&mut caller, HOST_WORK)?;
+    charge_and_refill_step_counter(&mut caller, BASE_WORK_PER_HOST_CALL)?;
 
     let (_, memory) = caller.data().exports.ok_or(Stop)?;
     let (memory, session) = memory.data_and_store_mut(&mut caller);
@@ -158,7 +161,7 @@ fn call_host(
     }
 
     let request = Some(buffer)
-        .filter(|bytes| bytes.len() <= MAX_REQUEST)
+        .filter(|bytes| bytes.len() <= MAX_HOST_REQUEST_BYTES)
         .and_then(|bytes| str::from_utf8(bytes).ok());
     let fields = Vec::from_iter(request.ok_or(Stop)?.split('\0'));
     if fields.iter().any(|field| field.contains(char::is_control)) {
@@ -167,10 +170,13 @@ fn call_host(
 
     session.response = session.host.call(function, &fields)?;
     let response_length = session.response.len() as u32;
-    settle(caller, u64::from(length) + u64::from(response_length)).map(|()| response_length)
+    charge_and_refill_step_counter(caller, u64::from(length) + u64::from(response_length))
+        .map(|()| response_length)
 }
 
-fn import(function: Function) -> impl Fn(Caller<'_, Session<'_>>, u32, u32) -> Result<u32, Error> {
+fn host_function_closure(
+    function: Function,
+) -> impl Fn(Caller<'_, ContractCallState<'_>>, u32, u32) -> Result<u32, Error> {
     move |caller, start, length| {
         call_host(caller, function, start, length)
             .map_err(|Stop| TrapCode::UnreachableCodeReached.into())
@@ -199,7 +205,7 @@ impl Program {
         );
 
         let mut cache = cache();
-        if cache.len() == MAX_CACHED {
+        if cache.len() == MAX_CACHED_PROGRAMS {
             // Evict the module with the next higher hash, wrapping around. Hashes are uniformly
             // distributed, so this amounts to random eviction.
             let evicted = cache
@@ -240,7 +246,7 @@ impl Program {
 
     /// Runs the module's start function, and then `method`, if there is one.
     pub fn run(&self, method: Option<&str>, host: &mut dyn Host) -> Run {
-        let session = Session {
+        let session = ContractCallState {
             host,
             exports: None,
             granted: 0,
@@ -251,26 +257,34 @@ impl Program {
         let mut store = Store::new(self.module.engine(), session);
         store.limiter(|session| &mut session.allocations);
 
-        let result = self.run_in(&mut store, method).and(settle(&mut store, 0));
+        let result = self
+            .run_in(&mut store, method)
+            .and(charge_and_refill_step_counter(&mut store, 0));
         Run {
             result,
             steps: store.data().steps,
         }
     }
 
-    fn run_in(&self, store: &mut Store<Session<'_>>, method: Option<&str>) -> Result<(), Stop> {
+    fn run_in(
+        &self,
+        store: &mut Store<ContractCallState<'_>>,
+        method: Option<&str>,
+    ) -> Result<(), Stop> {
         let stopped = |error: Error| match error.as_trap_code() {
             Some(TrapCode::OutOfSystemMemory) => out_of_memory(),
             _ => Stop,
         };
 
-        let wrap = |function: &Function| Extern::Func(Func::wrap(&mut *store, import(*function)));
+        let wrap = |function: &Function| {
+            Extern::Func(Func::wrap(&mut *store, host_function_closure(*function)))
+        };
         let imports = Vec::from_iter(self.instrumented.imports.iter().map(wrap));
         let instance = Instance::new(&mut *store, &self.module, &imports).map_err(stopped)?;
         store.data_mut().exports = instance
             .get_global(&*store, STEPS_EXPORT)
             .zip(instance.get_memory(&*store, MEMORY_EXPORT));
-        settle(&mut *store, 0)?;
+        charge_and_refill_step_counter(&mut *store, 0)?;
 
         let method = method
             .map(|name| instance.get_func(&*store, name).ok_or(Stop))

@@ -17,7 +17,7 @@ use crate::cmd::loyalty::program::PointsCommand;
 use crate::cmd::nodes::devnet::DevnetCommand;
 use crate::cmd::nodes::role::RoleCommand;
 use crate::cmd::nodes::validator::ValidatorCommand;
-use crate::exit::{STDOUT_CLOSED, by_signal};
+use crate::exit::{EXIT_STDOUT_CLOSED, exit_code_for_signal};
 
 /// The events that terminate a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl ExitTriggers {
 }
 
 /// Starts watching for the events that terminate `command`. Must be called inside a tokio runtime.
-pub(crate) fn watch(command: &Command) {
+pub(crate) fn watch_exit_triggers(command: &Command) {
     let ExitTriggers { signals, stdout } = ExitTriggers::for_command(command);
     if signals {
         watch_signals();
@@ -98,7 +98,7 @@ fn watch_signals() {
                 // Die from the signal instead of exiting, because a shell aborts a loop only if a
                 // signal killed its child.
                 let _ = signal_hook::low_level::emulate_default_handler(number);
-                std::process::exit(i32::from(by_signal(number)))
+                std::process::exit(i32::from(exit_code_for_signal(number)))
             });
         }
     }
@@ -125,7 +125,7 @@ fn watch_stdout() {
         let mut fds = [PollFd::from_borrowed_fd(stdout.as_fd(), PollFlags::empty())];
         match poll(&mut fds, None) {
             Ok(_) if fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) => {
-                clean_up_and_exit(STDOUT_CLOSED)
+                clean_up_and_exit(EXIT_STDOUT_CLOSED)
             }
             Err(rustix::io::Errno::INTR) => {}
             // Stdout cannot be polled. The next write will detect that it is closed.

@@ -34,20 +34,20 @@ use wmall_transport::JoinError;
 
 use crate::format::Format;
 
-const FAILED: u8 = 1;
-const USAGE: u8 = 2;
-const WARNINGS: u8 = 3;
-const ERRORS: u8 = 4;
-const UNSAFE: u8 = 5;
-const STILL_RUNNING: u8 = 6;
-const UNREACHABLE: u8 = 69;
-const DENIED: u8 = 77;
-const BAD_CONFIG: u8 = 78;
+const EXIT_FAILED: u8 = 1;
+const EXIT_USAGE: u8 = 2;
+const EXIT_HEALTH_WARNING: u8 = 3;
+const EXIT_HEALTH_ERROR: u8 = 4;
+const EXIT_UNSAFE: u8 = 5;
+const EXIT_STILL_RUNNING: u8 = 6;
+const EXIT_UNREACHABLE: u8 = 69;
+const EXIT_DENIED: u8 = 77;
+const EXIT_BAD_CONFIG: u8 = 78;
 /// Exit code for a closed stdout, which is what shells report for SIGPIPE.
-pub(crate) const STDOUT_CLOSED: u8 = by_signal(13);
+pub(crate) const EXIT_STDOUT_CLOSED: u8 = exit_code_for_signal(13);
 
 /// Returns the exit code that shells report for a process terminated by signal `number`.
-pub(crate) const fn by_signal(number: i32) -> u8 {
+pub(crate) const fn exit_code_for_signal(number: i32) -> u8 {
     128 + (number as u8 & 0x7f)
 }
 
@@ -90,14 +90,18 @@ impl Failure {
 
     /// Creates an error for a failure on this machine, such as an unreadable file.
     pub(crate) fn local(what: impl Display, why: &dyn std::error::Error) -> Self {
-        Self::new("local", format!("{what}: {}", with_causes(why)), FAILED)
+        Self::new(
+            "local",
+            format!("{what}: {}", with_causes(why)),
+            EXIT_FAILED,
+        )
     }
 
     /// Creates an error for a failed write to stdout.
-    pub(crate) fn stdout(why: &std::io::Error) -> Self {
+    pub(crate) fn from_stdout_error(why: &std::io::Error) -> Self {
         match why.kind() {
             std::io::ErrorKind::BrokenPipe => {
-                Self::new("stdout_closed", why.to_string(), STDOUT_CLOSED)
+                Self::new("stdout_closed", why.to_string(), EXIT_STDOUT_CLOSED)
             }
             _ => Self::local("cannot write to stdout", why),
         }
@@ -105,7 +109,7 @@ impl Failure {
 
     /// Creates an error for an invalid command line.
     pub(crate) fn usage(why: impl Display) -> Self {
-        Self::new("usage", why.to_string(), USAGE)
+        Self::new("usage", why.to_string(), EXIT_USAGE)
     }
 
     /// Creates an error for a configuration that refers to an unusable file or address.
@@ -113,7 +117,7 @@ impl Failure {
         Self::new(
             "bad_config",
             format!("{}: {}", file.display(), with_causes(why)),
-            BAD_CONFIG,
+            EXIT_BAD_CONFIG,
         )
     }
 
@@ -123,15 +127,15 @@ impl Failure {
             "{} contains data from the first release (format 1); nothing was changed",
             path.display()
         );
-        Self::new("old_format", reason, FAILED).hint(MIGRATE_HINT)
+        Self::new("old_format", reason, EXIT_FAILED).hint(MIGRATE_HINT)
     }
 
     /// Creates the error that reports health findings through the exit code.
     pub(crate) fn unhealthy(has_errors: bool, findings: usize) -> Self {
         let (code, exit) = if has_errors {
-            ("health_error", ERRORS)
+            ("health_error", EXIT_HEALTH_ERROR)
         } else {
-            ("health_warning", WARNINGS)
+            ("health_warning", EXIT_HEALTH_WARNING)
         };
         Self::new(
             code,
@@ -142,12 +146,12 @@ impl Failure {
 
     /// Creates a timeout error for a job or transaction that is still in progress.
     pub(crate) fn still_running(why: impl Into<String>) -> Self {
-        Self::new("timeout", why, STILL_RUNNING)
+        Self::new("timeout", why, EXIT_STILL_RUNNING)
     }
 
     /// If a transaction's outcome is unknown, adds its expiry time to the reason and warns against paying
     /// twice.
-    pub(crate) fn in_doubt(mut self, transaction: Option<(Hex, u64)>) -> Self {
+    pub(crate) fn with_pending_transaction(mut self, transaction: Option<(Hex, u64)>) -> Self {
         let Some((id, until_ms)) = transaction else {
             return self;
         };
@@ -166,18 +170,18 @@ impl Failure {
     }
 
     /// Creates an error for a chain that has stopped producing blocks.
-    pub(crate) fn halted(why: &str) -> Self {
+    pub(crate) fn chain_halted(why: &str) -> Self {
         Self::new(
             "chain_halted",
             format!("the chain has halted: {why}"),
-            ERRORS,
+            EXIT_HEALTH_ERROR,
         )
         .hint("run `wmall health` for the finding's code, then follow its steps in docs/runbook.md")
     }
 
     /// Creates a general failure (exit code 1) with the given error code.
     pub(crate) fn check(code: &str, why: impl Into<String>) -> Self {
-        Self::new(code, why, FAILED)
+        Self::new(code, why, EXIT_FAILED)
     }
 
     /// Creates an error for an action that fails on the ledger with the result code `code`.
@@ -186,78 +190,82 @@ impl Failure {
         let why = why.to_string().replace(char::is_control, " ");
         Self {
             name: Some(result.name),
-            ..Self::new(result.error_code, why, FAILED)
+            ..Self::new(result.error_code, why, EXIT_FAILED)
         }
         .hint(result.hint)
     }
 
     /// Creates an error for an operation that was rejected as unsafe.
-    pub(crate) fn refused(why: impl Into<String>) -> Self {
-        Self::new(ErrorCode::Unsafe.as_str(), why, UNSAFE)
+    pub(crate) fn refused_as_unsafe(why: impl Into<String>) -> Self {
+        Self::new(ErrorCode::Unsafe.as_str(), why, EXIT_UNSAFE)
     }
 
     /// Creates an error for a node that failed to initialise or stopped running.
-    pub(crate) fn role(role: &str, why: &dyn std::error::Error) -> Self {
+    pub(crate) fn node_stopped(role: &str, why: &dyn std::error::Error) -> Self {
         Self::new(
             "node_stopped",
             format!("{role}: {}", with_causes(why)),
-            FAILED,
+            EXIT_FAILED,
         )
     }
 
     /// Converts an error from initialising a metadata node's data directory.
-    pub(crate) fn metadata_init(why: &InitError) -> Self {
+    pub(crate) fn from_metadata_init_error(why: &InitError) -> Self {
         match why.hint() {
-            Some(hint) => Self::new(ErrorCode::Unsafe.as_str(), why.to_string(), UNSAFE).hint(hint),
-            None => Self::role("metadata-node init", why),
+            Some(hint) => {
+                Self::new(ErrorCode::Unsafe.as_str(), why.to_string(), EXIT_UNSAFE).hint(hint)
+            }
+            None => Self::node_stopped("metadata-node init", why),
         }
     }
 
     /// Converts the error that stopped a data node.
-    pub(crate) fn data_node(why: &wmall_data_node::RunError) -> Self {
+    pub(crate) fn from_data_node_error(why: &wmall_data_node::RunError) -> Self {
         match why {
-            wmall_data_node::RunError::Replaced(error) => {
-                Self::new(ErrorCode::Unsafe.as_str(), error.reason.clone(), UNSAFE)
-                    .hint(error.hint.clone())
-            }
+            wmall_data_node::RunError::Replaced(error) => Self::new(
+                ErrorCode::Unsafe.as_str(),
+                error.reason.clone(),
+                EXIT_UNSAFE,
+            )
+            .hint(error.hint.clone()),
             wmall_data_node::RunError::Files(error) => Self::new(
                 "bad_config",
                 error.to_string(),
-                BAD_CONFIG,
+                EXIT_BAD_CONFIG,
             )
             .hint(
                 "raise the hard limit on open files with `ulimit -Hn`, or with LimitNOFILE= in the \
                      systemd unit",
             ),
-            _ => Self::role("data-node", why),
+            _ => Self::node_stopped("data-node", why),
         }
     }
 
     /// Converts the error that stopped a validator.
-    pub(crate) fn validator(why: &wmall_chain::RunError) -> Self {
+    pub(crate) fn from_validator_error(why: &wmall_chain::RunError) -> Self {
         let failure = match why {
             wmall_chain::RunError::TwoVoices(_) | wmall_chain::RunError::Resume(_) => {
-                Self::refused(why.to_string())
+                Self::refused_as_unsafe(why.to_string())
             }
-            _ => Self::role("validator", why),
+            _ => Self::node_stopped("validator", why),
         };
         failure.hint(why.hint().unwrap_or_default())
     }
 
     /// Converts the error that stopped a metadata node.
-    pub(crate) fn metadata_node(why: &RunError) -> Self {
+    pub(crate) fn from_metadata_node_error(why: &RunError) -> Self {
         match why {
             RunError::NotAMember(why) => {
-                Self::new(ErrorCode::Unsafe.as_str(), why.to_string(), UNSAFE).hint(why.hint())
+                Self::new(ErrorCode::Unsafe.as_str(), why.to_string(), EXIT_UNSAFE).hint(why.hint())
             }
-            _ => Self::role("metadata-node", why),
+            _ => Self::node_stopped("metadata-node", why),
         }
     }
 
     /// Converts an error from writing the output into a `TransferError`, which stops the transfer.
     pub(crate) fn into_output_error(self) -> TransferError {
         let code = match self.exit {
-            STDOUT_CLOSED => TransferCode::OutputClosed,
+            EXIT_STDOUT_CLOSED => TransferCode::OutputClosed,
             _ => TransferCode::Local,
         };
         TransferError::new(code, self.reason)
@@ -275,12 +283,12 @@ impl Failure {
     /// Prints the error on stderr in the given output format, and returns the exit code.
     pub(crate) fn report(&self, format: Format) -> ExitCode {
         // The reader closed the pipe itself, so there is nothing to report.
-        if self.exit == STDOUT_CLOSED {
+        if self.exit == EXIT_STDOUT_CLOSED {
             return ExitCode::from(self.exit);
         }
 
         // Omit the request id for a local error, because no node has logged it.
-        let is_local = self.code == "local" || [USAGE, BAD_CONFIG].contains(&self.exit);
+        let is_local = self.code == "local" || [EXIT_USAGE, EXIT_BAD_CONFIG].contains(&self.exit);
         let request = RequestTag::sent()
             .filter(|_| !is_local)
             .map(|id| id.to_string());
@@ -299,7 +307,9 @@ impl Failure {
                     eprintln!("  try: {hint}");
                 }
 
-                if let Some(request) = request.filter(|_| ![WARNINGS, ERRORS].contains(exit)) {
+                if let Some(request) =
+                    request.filter(|_| ![EXIT_HEALTH_WARNING, EXIT_HEALTH_ERROR].contains(exit))
+                {
                     eprintln!("  request: {request}");
                 }
             }
@@ -322,12 +332,12 @@ impl From<ClientError> for Failure {
 impl From<TransferError> for Failure {
     fn from(error: TransferError) -> Self {
         let exit = match error.code {
-            TransferCode::Store(ErrorCode::Unreachable | ErrorCode::NoQuorum) => UNREACHABLE,
-            TransferCode::Store(ErrorCode::Denied) => DENIED,
-            TransferCode::Store(ErrorCode::Unsafe) => UNSAFE,
-            TransferCode::Usage => USAGE,
-            TransferCode::OutputClosed => STDOUT_CLOSED,
-            _ => FAILED,
+            TransferCode::Store(ErrorCode::Unreachable | ErrorCode::NoQuorum) => EXIT_UNREACHABLE,
+            TransferCode::Store(ErrorCode::Denied) => EXIT_DENIED,
+            TransferCode::Store(ErrorCode::Unsafe) => EXIT_UNSAFE,
+            TransferCode::Usage => EXIT_USAGE,
+            TransferCode::OutputClosed => EXIT_STDOUT_CLOSED,
+            _ => EXIT_FAILED,
         };
         Self::new(error.code.as_str(), error.reason, exit).hint(error.hint)
     }
@@ -340,39 +350,40 @@ impl From<ChainError> for Failure {
             ChainError::NotProven(why) if error.is_unconfirmed() => Self::new(
                 "unconfirmed",
                 Mark::UNCONFIRMED.strip(&why),
-                FAILED,
+                EXIT_FAILED,
             )
             .hint(
                 "too few validators confirmed this; list more validators under `[chain]`, or see \
                      `wmall chain status`",
             ),
             ChainError::NotProven(why) if error.is_fork() => {
-                Self::new("forked", why, ERRORS).hint("see CHAIN_FORKED in docs/runbook.md")
+                Self::new("forked", why, EXIT_HEALTH_ERROR)
+                    .hint("see CHAIN_FORKED in docs/runbook.md")
             }
-            _ if error.is_other_chain() => Self::new("bad_config", why, BAD_CONFIG).hint(
+            _ if error.is_other_chain() => Self::new("bad_config", why, EXIT_BAD_CONFIG).hint(
                 "correct `genesis` or `validators` in the `[chain]` section: docs/configuration.md",
             ),
-            _ if error.is_changed() => Self::new(ErrorCode::Changed.as_str(), why, FAILED)
+            _ if error.is_changed() => Self::new(ErrorCode::Changed.as_str(), why, EXIT_FAILED)
                 .hint("ingest the file again when nothing is writing to it"),
             ChainError::Unreachable(_) => {
-                Self::new(ErrorCode::Unreachable.as_str(), why, UNREACHABLE)
+                Self::new(ErrorCode::Unreachable.as_str(), why, EXIT_UNREACHABLE)
                     .hint("`wmall chain status` shows which validators respond")
             }
             ChainError::Timeout { .. } => Self::still_running(why).hint(
                 "check the transaction with `wmall chain tx ID`, or allow more time with --timeout",
             ),
-            ChainError::Denied(_) => Self::new(ErrorCode::Denied.as_str(), why, DENIED)
+            ChainError::Denied(_) => Self::new(ErrorCode::Denied.as_str(), why, EXIT_DENIED)
                 .hint("ask the validator's operator for an access token (`wmall chain token`)"),
-            ChainError::Access { .. } => Self::new("bad_config", why, BAD_CONFIG).hint(
+            ChainError::Access { .. } => Self::new("bad_config", why, EXIT_BAD_CONFIG).hint(
                 "check the files listed under `access` in the `[chain]` section; see \
                      docs/configuration.md",
             ),
-            ChainError::NotFound(_) => Self::new(ErrorCode::NotFound.as_str(), why, FAILED),
-            ChainError::Refused(_) => Self::new("refused", why, FAILED),
-            ChainError::NotProven(_) => Self::new(ErrorCode::Corrupt.as_str(), why, FAILED)
+            ChainError::NotFound(_) => Self::new(ErrorCode::NotFound.as_str(), why, EXIT_FAILED),
+            ChainError::Refused(_) => Self::new("refused", why, EXIT_FAILED),
+            ChainError::NotProven(_) => Self::new(ErrorCode::Corrupt.as_str(), why, EXIT_FAILED)
                 .hint("query another validator, and report this one to its operator"),
             ChainError::Genesis(_) | ChainError::Validators(_) => {
-                Self::new("bad_config", why, BAD_CONFIG)
+                Self::new("bad_config", why, EXIT_BAD_CONFIG)
             }
         }
     }
@@ -380,7 +391,7 @@ impl From<ChainError> for Failure {
 
 impl From<SendError> for Failure {
     fn from(failed: SendError) -> Self {
-        Self::from(failed.error).in_doubt(failed.in_doubt)
+        Self::from(failed.error).with_pending_transaction(failed.in_doubt)
     }
 }
 
@@ -388,9 +399,9 @@ impl From<wmall_evm::EvmError> for Failure {
     fn from(error: wmall_evm::EvmError) -> Self {
         let exit = match error {
             wmall_evm::EvmError::Ledger(error) => return (*error).into(),
-            wmall_evm::EvmError::Unreachable(_) => UNREACHABLE,
-            wmall_evm::EvmError::InDoubt { .. } => STILL_RUNNING,
-            _ => FAILED,
+            wmall_evm::EvmError::Unreachable(_) => EXIT_UNREACHABLE,
+            wmall_evm::EvmError::InDoubt { .. } => EXIT_STILL_RUNNING,
+            _ => EXIT_FAILED,
         };
         let (code, hint) = error.code_and_hint();
         Self::new(code, error.to_string(), exit).hint(hint)
@@ -417,10 +428,10 @@ impl From<PlanError> for Failure {
 impl From<MailError> for Failure {
     fn from(error: MailError) -> Self {
         let exit = match error.kind() {
-            _ if error.is_temporary() => UNREACHABLE,
-            Some(MailCode::Denied) => DENIED,
-            Some(MailCode::BadConfig) => BAD_CONFIG,
-            _ => FAILED,
+            _ if error.is_temporary() => EXIT_UNREACHABLE,
+            Some(MailCode::Denied) => EXIT_DENIED,
+            Some(MailCode::BadConfig) => EXIT_BAD_CONFIG,
+            _ => EXIT_FAILED,
         };
 
         let [code, reason, hint] =
@@ -465,16 +476,22 @@ impl From<JoinError> for Failure {
         match error {
             JoinError::Refused(error) => error.into(),
             JoinError::OtherRole { .. } | JoinError::OtherName(_) => Self::usage(error),
-            JoinError::HasIdentity(_) => Self::new("already_exists", error.to_string(), FAILED)
-                .hint("if the identity in that directory is no longer needed, remove the directory first"),
-            other => Self::new("local", with_causes(&other), FAILED),
+            JoinError::HasIdentity(_) => Self::new(
+                "already_exists",
+                error.to_string(),
+                EXIT_FAILED,
+            )
+            .hint(
+                "if the identity in that directory is no longer needed, remove the directory first",
+            ),
+            other => Self::new("local", with_causes(&other), EXIT_FAILED),
         }
     }
 }
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::new("bad_config", with_causes(&error), BAD_CONFIG).hint(
+        Self::new("bad_config", with_causes(&error), EXIT_BAD_CONFIG).hint(
             "check the file that --config or WMALL_CONFIG names; docs/configuration.md lists its settings",
         )
     }
@@ -484,7 +501,7 @@ impl From<DevnetError> for Failure {
     fn from(error: DevnetError) -> Self {
         match error {
             DevnetError::Client(error) => error.into(),
-            other => Self::new("devnet", with_causes(&other), FAILED),
+            other => Self::new("devnet", with_causes(&other), EXIT_FAILED),
         }
     }
 }
@@ -493,16 +510,16 @@ impl From<SurvivorError> for Failure {
     fn from(error: SurvivorError) -> Self {
         let why = with_causes(&error);
         match error {
-            SurvivorError::Folder(FolderError::Locked(_)) => Self::refused(why).hint(
+            SurvivorError::Folder(FolderError::Locked(_)) => Self::refused_as_unsafe(why).hint(
                 "stop the metadata node first; to snapshot a running node, use `save --local --from \
                      NAME`",
             ),
-            SurvivorError::NotInitialised(_) => Self::new(ErrorCode::NotFound.as_str(), why, FAILED)
+            SurvivorError::NotInitialised(_) => Self::new(ErrorCode::NotFound.as_str(), why, EXIT_FAILED)
                 .hint("check `data_dir` in the configuration"),
             SurvivorError::NeverTookPart(_) => {
-                Self::refused(why).hint("use a metadata node that has been a member of the cluster")
+                Self::refused_as_unsafe(why).hint("use a metadata node that has been a member of the cluster")
             }
-            _ => Self::new("local", why, FAILED).hint(
+            _ => Self::new("local", why, EXIT_FAILED).hint(
                 "use another surviving member, or restore a backup with `wmall meta snapshot restore`; if \
                  there is neither, use `wmall meta rebuild`",
             ),
@@ -515,17 +532,17 @@ impl From<RecoverError> for Failure {
         let why = with_causes(&error);
         match error {
             RecoverError::Survivor(error) => error.into(),
-            RecoverError::NotAMember { .. } => Self::refused(why).hint(
+            RecoverError::NotAMember { .. } => Self::refused_as_unsafe(why).hint(
                 "use a node that was not removed from the cluster; if there is none, keep this node's data \
                  with `wmall meta snapshot save --local`, then `restore`",
             ),
-            RecoverError::Alone(_) => Self::refused(why).hint("start it: `wmall metadata-node run`"),
-            RecoverError::Exchange { folder, new, .. } => Self::new("local", why, FAILED).hint(format!(
+            RecoverError::Alone(_) => Self::refused_as_unsafe(why).hint("start it: `wmall metadata-node run`"),
+            RecoverError::Exchange { folder, new, .. } => Self::new("local", why, EXIT_FAILED).hint(format!(
                 "{folder} may be a mount point, or its file system may not support swapping directories: \
                  move its contents to a safe place, move the contents of {new} into it, then start the \
                  node"
             )),
-            _ => Self::new("local", why, FAILED).hint("fix the cause, then run the same command again"),
+            _ => Self::new("local", why, EXIT_FAILED).hint("fix the cause, then run the same command again"),
         }
     }
 }

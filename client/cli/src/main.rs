@@ -33,7 +33,7 @@ fn main() -> ExitCode {
     };
 
     let outcome = runtime.block_on(async {
-        end::watch(&args.command);
+        end::watch_exit_triggers(&args.command);
         cmd::run(args).await
     });
 

@@ -45,12 +45,12 @@ fn print_raw(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())
         .and_then(|()| out.flush())
-        .map_err(|e| Failure::stdout(&e))
+        .map_err(|e| Failure::from_stdout_error(&e))
 }
 
 /// Prints a line to stdout. Fails if stdout is closed, which ends the command.
 pub(crate) fn line(text: &str) -> Result<(), Failure> {
-    writeln!(io::stdout().lock(), "{text}").map_err(|e| Failure::stdout(&e))
+    writeln!(io::stdout().lock(), "{text}").map_err(|e| Failure::from_stdout_error(&e))
 }
 
 /// Formats rows as a borderless table with upper-case column headers.
@@ -75,7 +75,7 @@ fn render_trimmed(table: &Table) -> String {
 
 /// Prints a list of any length page by page. The pages form a single document, and only one page is in memory
 /// at a time.
-pub(crate) struct Listing {
+pub(crate) struct PagedListing {
     format: Format,
     columns: &'static [&'static str],
     /// Column widths so far, or `None` before the first page.
@@ -83,7 +83,7 @@ pub(crate) struct Listing {
     has_items: bool,
 }
 
-impl Listing {
+impl PagedListing {
     pub(crate) fn new(format: Format, columns: &'static [&'static str]) -> Self {
         Self {
             format,
@@ -94,7 +94,7 @@ impl Listing {
     }
 
     /// Prints a page.
-    pub(crate) fn page<T: Serialize + JsonSchema>(
+    pub(crate) fn print_page<T: Serialize + JsonSchema>(
         &mut self,
         items: &[T],
         row: impl Fn(&T) -> Vec<String>,
@@ -111,7 +111,7 @@ impl Listing {
     ) -> Result<(), Failure> {
         let mut page = fetch(None).await?;
         while !page.is_empty() {
-            self.page(&page, &row)?;
+            self.print_page(&page, &row)?;
             page = fetch(page.pop()).await?;
         }
         self.end()
@@ -132,7 +132,7 @@ impl Listing {
             };
 
             let page = fetch(first_id).await?;
-            self.page(&page, &row)?;
+            self.print_page(&page, &row)?;
             match page.last().and_then(|last| id(last).checked_add(1)) {
                 Some(next) if next > from => from = next,
                 _ => return self.end(),
@@ -224,7 +224,7 @@ pub(crate) fn printable(text: &str) -> String {
 }
 
 /// Formats a byte count with a binary unit, such as MiB.
-pub(crate) fn bytes(n: u64) -> String {
+pub(crate) fn format_bytes(n: u64) -> String {
     indicatif::BinaryBytes(n).to_string()
 }
 
@@ -239,7 +239,7 @@ pub(crate) fn time(ms: u64) -> String {
 }
 
 /// Formats a forecast date and the number of days until then.
-pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
+pub(crate) fn format_forecast_date(at_ms: Option<u64>, now_ms: u64) -> String {
     let Some(at) = at_ms else {
         return "not within 100 years".into();
     };
@@ -252,7 +252,7 @@ pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
 }
 
 /// Formats a ratio given in millionths, with two decimal places.
-pub(crate) fn ratio(ppm: u64) -> String {
+pub(crate) fn format_capacity_ratio(ppm: u64) -> String {
     if ppm >= CapacityReport::NO_ROOM_PPM {
         "too few nodes".into()
     } else {
@@ -269,7 +269,7 @@ mod tests {
     }
 
     fn render_pages(format: Format, pages: &[&[[&str; 2]]]) -> String {
-        let mut listing = Listing::new(format, &["one", "two"]);
+        let mut listing = PagedListing::new(format, &["one", "two"]);
         let pages: String = pages
             .iter()
             .map(|p| listing.page_text(p, row).unwrap())

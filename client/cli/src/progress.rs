@@ -77,7 +77,7 @@ impl ProgressDisplay {
     }
 
     /// Prints a line on stderr without disturbing the bar.
-    pub(crate) fn note(&self, line: &str) {
+    pub(crate) fn print_note(&self, line: &str) {
         self.0.bar.suspend(|| eprintln!("{line}"));
     }
 

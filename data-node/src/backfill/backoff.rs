@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use wmall_proto::NodeName;
 use wmall_proto::pg::PgKey;
 
-/// Initial backoff of a placement group. Doubles up to `LONGEST_PAUSE`.
-const FIRST_PAUSE: Duration = Duration::from_secs(2);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// Initial backoff of a placement group. Doubles up to `MAX_GROUP_BACKOFF`.
+const INITIAL_GROUP_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_GROUP_BACKOFF: Duration = Duration::from_secs(60);
 /// Maximum number of placement groups in backoff. Each `ListMissing` request carries all of them.
 const MAX_PAUSED_GROUPS: usize = 4000;
 
-struct Pause {
+struct GroupPause {
     until: Instant,
     length: Duration,
 }
@@ -24,27 +24,29 @@ struct Pause {
 #[derive(Default)]
 pub(crate) struct Backoff {
     // Bounded by `MAX_PAUSED_GROUPS`.
-    pauses: BTreeMap<PgKey, Pause>,
+    pauses: BTreeMap<PgKey, GroupPause>,
     suspects: Arc<HashSet<NodeName>>,
 }
 
 impl Backoff {
     /// Starts or doubles the backoff of `group`. Returns false if too many groups are in backoff already; the
     /// caller should then pause.
-    pub(crate) fn add(&mut self, group: PgKey, now: Instant) -> bool {
+    pub(crate) fn record_failure(&mut self, group: PgKey, now: Instant) -> bool {
         // Forget groups whose backoff expired long ago: they no longer need backfill.
         self.pauses
-            .retain(|_, pause| now < pause.until + LONGEST_PAUSE);
+            .retain(|_, pause| now < pause.until + MAX_GROUP_BACKOFF);
 
         let before = self.pauses.get(&group).map(|pause| pause.length);
         if before.is_none() && self.pauses.len() >= MAX_PAUSED_GROUPS {
             return false;
         }
 
-        let length = before.map_or(FIRST_PAUSE, |length| (length * 2).min(LONGEST_PAUSE));
+        let length = before.map_or(INITIAL_GROUP_BACKOFF, |length| {
+            (length * 2).min(MAX_GROUP_BACKOFF)
+        });
         self.pauses.insert(
             group,
-            Pause {
+            GroupPause {
                 until: now + length,
                 length,
             },
@@ -91,7 +93,7 @@ mod tests {
         let mut lengths = Vec::new();
 
         for _ in 0..8 {
-            assert!(backoff.add(GROUP, at));
+            assert!(backoff.record_failure(GROUP, at));
             let begun = at;
             while backoff.paused_at(at) == [GROUP] {
                 at += Duration::from_secs(1);
@@ -102,10 +104,11 @@ mod tests {
 
         backoff.remove(&GROUP);
         assert!(
-            backoff.add(GROUP, at) && backoff.paused_at(at + Duration::from_secs(2)).is_empty()
+            backoff.record_failure(GROUP, at)
+                && backoff.paused_at(at + Duration::from_secs(2)).is_empty()
         );
 
-        assert!(backoff.add(GROUP, at) && backoff.add(GROUP, at));
+        assert!(backoff.record_failure(GROUP, at) && backoff.record_failure(GROUP, at));
         assert_eq!(backoff.paused_at(at + Duration::from_secs(7)), [GROUP]);
 
         backoff.set_unresponsive(&Arc::new(HashSet::from(["data-3".parse().unwrap()])));
@@ -117,17 +120,17 @@ mod tests {
         let mut backoff = Backoff::default();
         let start = Instant::now();
         for n in 0..MAX_PAUSED_GROUPS as u32 {
-            assert!(backoff.add((PoolId(1), PgId(n)), start));
+            assert!(backoff.record_failure((PoolId(1), PgId(n)), start));
         }
 
-        assert!(!backoff.add((PoolId(2), PgId(0)), start));
+        assert!(!backoff.record_failure((PoolId(2), PgId(0)), start));
         assert!(
-            backoff.add((PoolId(1), PgId(0)), start),
+            backoff.record_failure((PoolId(1), PgId(0)), start),
             "it is one of them"
         );
 
-        let later = start + FIRST_PAUSE + LONGEST_PAUSE;
-        assert!(backoff.add((PoolId(2), PgId(0)), later));
+        let later = start + INITIAL_GROUP_BACKOFF + MAX_GROUP_BACKOFF;
+        assert!(backoff.record_failure((PoolId(2), PgId(0)), later));
         assert_eq!(backoff.paused_at(later), [(PoolId(2), PgId(0))]);
     }
 }

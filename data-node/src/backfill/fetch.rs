@@ -24,7 +24,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The upload id written into backfilled pieces, which belong to no upload. An upload id normally
 /// keeps a piece from being deleted before its commit; backfill needs no such protection, because
 /// it fetches only committed chunks.
-const BACKFILL_UPLOAD: UploadId = UploadId([0; 16]);
+const BACKFILL_UPLOAD_ID: UploadId = UploadId([0; 16]);
 
 /// The shards of a chunk, by slot.
 type Shards = Vec<Option<Vec<u8>>>;
@@ -48,7 +48,7 @@ impl Backfiller {
             pool: piece.pool,
             chunk: piece.chunk,
             slot: piece.slot,
-            upload: BACKFILL_UPLOAD,
+            upload: BACKFILL_UPLOAD_ID,
             row_version: piece.row_version,
             shard: digest.map(|digest| Shard {
                 digest,
@@ -66,11 +66,11 @@ impl Backfiller {
 
         let (parts, crc, digest) = match digest {
             None => self
-                .copy(piece)
+                .fetch_replica(piece)
                 .await
                 .map(|(parts, crc)| (parts, crc, None))?,
             Some(_) => self
-                .rebuild(piece)
+                .rebuild_shard(piece)
                 .await
                 .map(|(shard, crc, digest)| (vec![shard], crc, Some(digest)))?,
         };
@@ -102,7 +102,7 @@ impl Backfiller {
 
     /// Reads a piece from another disk and verifies it against its digest, if known. While this node has
     /// active clients, reads in small steps with pauses between them.
-    async fn read(
+    async fn read_remote_piece(
         &self,
         target: &Target,
         piece: &MissingPiece,
@@ -182,7 +182,7 @@ impl Backfiller {
         piece: &MissingPiece,
     ) -> Result<Vec<(u8, DiskId, Target)>, RpcError> {
         let known = self.map.get();
-        let row = known.row(piece.pool, &piece.chunk, piece.row_version)?;
+        let row = known.replica_set(piece.pool, &piece.chunk, piece.row_version)?;
 
         let target = |(slot, disk): (u8, DiskId)| Some((slot, disk, known.target(disk).ok()?));
         let own = row
@@ -201,13 +201,16 @@ impl Backfiller {
     }
 
     /// Reads a replica from the first slot that has an intact one. Returns its bytes and their CRC.
-    async fn copy(&self, piece: &MissingPiece) -> Result<(Vec<Bytes>, u32), RpcError> {
+    async fn fetch_replica(&self, piece: &MissingPiece) -> Result<(Vec<Bytes>, u32), RpcError> {
         let mut last_error = RpcError::new(
             ErrorCode::Unavailable,
             "no other disk is available to copy the piece from",
         );
         for (_, disk, target) in self.piece_sources(piece).await? {
-            match self.read(&target, piece, disk, None, piece.length).await {
+            match self
+                .read_remote_piece(&target, piece, disk, None, piece.length)
+                .await
+            {
                 Ok(copy) => return Ok(copy),
                 Err(error) => last_error = error,
             }
@@ -217,7 +220,7 @@ impl Backfiller {
 
     /// Reconstructs a shard from as many other shards as the scheme needs, verifying each against its digest.
     /// Returns the shard, its CRC and its digest.
-    async fn rebuild(&self, piece: &MissingPiece) -> RebuildResult {
+    async fn rebuild_shard(&self, piece: &MissingPiece) -> RebuildResult {
         let known = self.map.get();
         let unknown = || RpcError::not_found(format!("pool number {}", piece.pool.0));
         let scheme = known
@@ -244,7 +247,9 @@ impl Backfiller {
         // The slot's previous disk may still hold this shard, which saves reconstructing it.
         while let Some((slot, disk, target)) = waiting.next_if(|(slot, ..)| *slot == piece.slot) {
             let length = scheme.piece_length(piece.length);
-            let own = self.read(&target, piece, disk, Some(slot), length).await;
+            let own = self
+                .read_remote_piece(&target, piece, disk, Some(slot), length)
+                .await;
             let wanted = piece.digests[usize::from(slot)];
             match own {
                 Ok((parts, crc)) if wanted != UNKNOWN_DIGEST => {
@@ -278,7 +283,9 @@ impl Backfiller {
                 running.spawn_boxed(progress::inherit(async move {
                     (
                         slot,
-                        filler.read(&target, &piece, disk, Some(slot), length).await,
+                        filler
+                            .read_remote_piece(&target, &piece, disk, Some(slot), length)
+                            .await,
                     )
                 }));
             }
@@ -295,13 +302,16 @@ impl Backfiller {
             }
         }
 
-        match self.compute(scheme, piece, shards, reconstruct_shard).await {
+        match self
+            .run_reconstruction(scheme, piece, shards, reconstruct_shard)
+            .await
+        {
             // The reconstruction failed verification, so an input shard is wrong even though it
             // passed its own digest check. Read all shards, and look for a combination that yields
             // the chunk.
             Err(error) if error.code == ErrorCode::Corrupt => {
                 let all = self.read_all_shards(scheme, piece).await?;
-                self.compute(scheme, piece, all, reconstruct_despite_wrong_shard)
+                self.run_reconstruction(scheme, piece, all, reconstruct_despite_wrong_shard)
                     .await
             }
             made => made,
@@ -316,7 +326,7 @@ impl Backfiller {
     ) -> Result<Shards, RpcError> {
         let mut shards = vec![None; scheme.width()];
         for (slot, disk, target) in self.piece_sources(piece).await? {
-            let reading = self.read(
+            let reading = self.read_remote_piece(
                 &target,
                 piece,
                 disk,
@@ -331,7 +341,7 @@ impl Backfiller {
     }
 
     /// Runs the reconstruction `method` on a blocking thread, then throttles.
-    async fn compute(
+    async fn run_reconstruction(
         &self,
         scheme: Scheme,
         piece: &MissingPiece,

@@ -11,16 +11,16 @@ use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
 
 /// Number of permits that all backfill fetches of a node share. With 4 MiB chunks, the fetches hold
 /// at most 32 MiB of memory when they copy replicas, and twice that when they rebuild shards.
-const NODE_PERMITS: usize = 8;
+const FETCH_PERMITS_PER_NODE: usize = 8;
 /// Chunk bytes that one permit covers. Larger chunks take several permits.
 const BYTES_PER_PERMIT: u32 = 4 << 20;
 /// How long a fetch may make no progress before it loses its permits, so that a hung disk does not
 /// block the other disks. The timeout is multiplied by the number of permits that the fetch holds.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns how many of the node's [`NODE_PERMITS`] permits it takes to fetch a chunk of `bytes`.
+/// Returns how many of the node's [`FETCH_PERMITS_PER_NODE`] permits it takes to fetch a chunk of `bytes`.
 pub(crate) fn permits_for(bytes: u32) -> usize {
-    (bytes.div_ceil(BYTES_PER_PERMIT) as usize).clamp(1, NODE_PERMITS / 2)
+    (bytes.div_ceil(BYTES_PER_PERMIT) as usize).clamp(1, FETCH_PERMITS_PER_NODE / 2)
 }
 
 /// FIFO limiter for backfill fetches, shared by all disks of a node.
@@ -58,7 +58,7 @@ impl FetchPermit {
 impl FetchLimiter {
     pub(crate) fn new() -> Self {
         Self {
-            permits: Arc::new(Semaphore::new(NODE_PERMITS)),
+            permits: Arc::new(Semaphore::new(FETCH_PERMITS_PER_NODE)),
             exclusive: Arc::default(),
         }
     }
@@ -80,7 +80,7 @@ impl FetchLimiter {
         // While clients are active only one fetch runs. Check every [`CLIENT_ACTIVE_WINDOW`] whether they have gone idle,
         // in which case this fetch can start too. It keeps its position in the queue between checks.
         let mut alone = std::pin::pin!(self.exclusive.clone().lock_owned());
-        while load.max_fetches(NODE_PERMITS, Instant::now()) == 1 {
+        while load.max_fetches(FETCH_PERMITS_PER_NODE, Instant::now()) == 1 {
             if let Ok(alone) = tokio::time::timeout(CLIENT_ACTIVE_WINDOW, alone.as_mut()).await {
                 return Some(FetchPermit {
                     held: Some((room, Some(alone))),
@@ -115,7 +115,7 @@ mod tests {
         let limiter = FetchLimiter::new();
         let load = ForegroundLoad::new();
 
-        let mut held: Vec<_> = (0..NODE_PERMITS)
+        let mut held: Vec<_> = (0..FETCH_PERMITS_PER_NODE)
             .map(|_| poll_once(limiter.acquire(&load, 1)).expect("a turn"))
             .collect();
         assert!(
@@ -124,7 +124,7 @@ mod tests {
         );
 
         held.clear();
-        load.record(Instant::now() + Duration::from_secs(3600));
+        load.record_client_request(Instant::now() + Duration::from_secs(3600));
         let first = poll_once(limiter.acquire(&load, 1)).expect("one may");
         assert!(
             poll_once(limiter.acquire(&load, 1)).is_none(),
@@ -161,7 +161,7 @@ mod tests {
     async fn slow_fetch_releases_the_exclusive_permit() {
         let limiter = FetchLimiter::new();
         let load = ForegroundLoad::new();
-        load.record(Instant::now() + Duration::from_secs(3600));
+        load.record_client_request(Instant::now() + Duration::from_secs(3600));
         let first = poll_once(limiter.acquire(&load, 1))
             .expect("one may")
             .expect("there are turns");
@@ -182,7 +182,7 @@ mod tests {
         let load = ForegroundLoad::new();
 
         let mut hang = Vec::new();
-        for _ in 0..NODE_PERMITS {
+        for _ in 0..FETCH_PERMITS_PER_NODE {
             let turn = poll_once(limiter.acquire(&load, 1))
                 .expect("a turn")
                 .expect("there are turns");

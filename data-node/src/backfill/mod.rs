@@ -1,7 +1,7 @@
 //! Backfill: fetches the pieces that this node's disks should hold but lack. These are the pieces named by
 //! repair tickets, and the chunks of placement groups in which the disk's slot is dirty.
 //!
-//! Each disk has one task, which runs at most [`DISK_PERMITS`] fetches concurrently; `backfill/limiter.rs` limits
+//! Each disk has one task, which runs at most [`FETCH_PERMITS_PER_DISK`] fetches concurrently; `backfill/limiter.rs` limits
 //! the node's total. While clients are active, the node runs one fetch at a time, in small reads
 //! (`foreground.rs`). Each piece is hashed before it is written. Only a receipt closes a ticket; finishing a
 //! job does not.
@@ -38,7 +38,7 @@ use crate::metrics::BackfillMetrics;
 use crate::topology_cache::TopologyCache;
 
 /// Maximum number of fetch permits that one disk may use concurrently. A large chunk takes several.
-const DISK_PERMITS: usize = 4;
+const FETCH_PERMITS_PER_DISK: usize = 4;
 /// Maximum number of failed fetches in a placement group that are turned into repair tickets. More failures
 /// than this suggest that peers are temporarily unreachable.
 const MAX_TICKETED_FAILURES: usize = 8;
@@ -48,9 +48,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Polling interval while waiting for the commit feed.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Initial delay after a failed pass, for example when there is no metadata leader. Doubles up to
-/// `LONGEST_PAUSE`.
-const FIRST_PAUSE: Duration = Duration::from_secs(2);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// `MAX_RETRY_DELAY`.
+const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(2);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// Result of backfilling a batch of placement groups.
 #[derive(Default)]
@@ -104,7 +104,7 @@ impl Backfiller {
         shutdown: Shutdown,
     ) {
         let _frame = Frame::enter("backfill");
-        let mut pause = FIRST_PAUSE;
+        let mut pause = INITIAL_RETRY_DELAY;
         let mut backoff = Backoff::default();
 
         while !shutdown.is_requested() {
@@ -120,11 +120,11 @@ impl Backfiller {
             };
 
             match shutdown.or(pass).await {
-                Some(Ok(())) => pause = FIRST_PAUSE,
+                Some(Ok(())) => pause = INITIAL_RETRY_DELAY,
                 Some(Err(error)) => {
                     tracing::warn!(%error, disk = %disk.name, "backfill failed, retrying");
                     shutdown.or(tokio::time::sleep(pause)).await;
-                    pause = (pause * 2).min(LONGEST_PAUSE);
+                    pause = (pause * 2).min(MAX_RETRY_DELAY);
                     continue;
                 }
                 None => return,
@@ -172,7 +172,7 @@ impl Backfiller {
                 // Back off from a group if a fetch failed. Also back off if this pass has already
                 // handled the group and it is listed again, so that the pass does not loop on it.
                 if missed.contains(&group) || !is_new {
-                    is_backoff_full |= !backoff.add(group, now);
+                    is_backoff_full |= !backoff.record_failure(group, now);
                 }
             }
 
@@ -182,7 +182,7 @@ impl Backfiller {
                     disk = %disk.name,
                     "too many placement groups have unfetchable pieces; pausing backfill on this disk"
                 );
-                tokio::time::sleep(FIRST_PAUSE).await;
+                tokio::time::sleep(INITIAL_RETRY_DELAY).await;
                 return Ok(());
             }
         }
@@ -258,8 +258,9 @@ impl Backfiller {
             }
 
             after = next;
-            let mut done = self.drain_completed(open, after.as_ref());
-            self.ticket_unavailable(id, &done, &mut failed).await?;
+            let mut done = self.take_fully_listed_groups(open, after.as_ref());
+            self.open_tickets_for_failed_fetches(id, &done, &mut failed)
+                .await?;
             done.retain(|group| !failed.contains_key(group));
             if !done.is_empty() {
                 self.close_tickets(id, Vec::new(), done, *begun).await?;
@@ -299,7 +300,7 @@ impl Backfiller {
             fetched.into_iter().map(|(receipt, _)| receipt).collect();
         let ours = |r: &&SignedReceipt| {
             known
-                .row(r.receipt.pool, &r.receipt.chunk, r.receipt.row_version)
+                .replica_set(r.receipt.pool, &r.receipt.chunk, r.receipt.row_version)
                 .is_ok()
         };
         let committed: Vec<FeedItem> = receipts
@@ -320,7 +321,7 @@ impl Backfiller {
     /// The group's dirty mark can then be cleared and those pieces retried individually; otherwise every
     /// retry would reread the whole group. Pieces that failed because the replica set changed are listed
     /// again instead.
-    async fn ticket_unavailable(
+    async fn open_tickets_for_failed_fetches(
         &self,
         disk: DiskId,
         done: &[PgKey],
@@ -357,7 +358,7 @@ impl Backfiller {
 
     /// Removes from `open`, and returns, the placement groups that have been listed completely. Groups are
     /// listed in order, so these are the ones that end at or before the cursor `next`.
-    fn drain_completed(&self, open: &mut Vec<PgKey>, next: Option<&IdPage>) -> Vec<PgKey> {
+    fn take_fully_listed_groups(&self, open: &mut Vec<PgKey>, next: Option<&IdPage>) -> Vec<PgKey> {
         let Some(next) = next else {
             return std::mem::take(open);
         };
@@ -440,9 +441,13 @@ impl Backfiller {
         let mut waiting = pieces.into_iter().peekable();
 
         loop {
-            while running.len() < self.load.max_fetches(DISK_PERMITS, Instant::now())
+            while running.len()
+                < self
+                    .load
+                    .max_fetches(FETCH_PERMITS_PER_DISK, Instant::now())
                 && let Some(piece) = waiting.next_if(|next| {
-                    permits_in_use == 0 || permits_in_use + permits_for(next.length) <= DISK_PERMITS
+                    permits_in_use == 0
+                        || permits_in_use + permits_for(next.length) <= FETCH_PERMITS_PER_DISK
                 })
             {
                 let permits = permits_for(piece.length);
@@ -474,7 +479,7 @@ impl Backfiller {
 
             // While clients are active only one fetch runs. Wake up periodically, so that more can start once
             // they go idle, even if that fetch hangs.
-            let ended = if waiting.peek().is_some() && running.len() < DISK_PERMITS {
+            let ended = if waiting.peek().is_some() && running.len() < FETCH_PERMITS_PER_DISK {
                 match tokio::time::timeout(CLIENT_ACTIVE_WINDOW, running.join_next()).await {
                     Ok(ended) => ended,
                     Err(_) => continue,

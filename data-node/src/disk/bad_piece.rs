@@ -15,5 +15,7 @@ pub(super) fn must_keep(
     reader: &IndexReader,
     stats: &DiskStats,
 ) -> Result<bool, StoreError> {
-    Ok(located.state != PieceState::Staged || stats.is_reconciling() || reader.feed()?.is_none())
+    Ok(located.state != PieceState::Staged
+        || stats.is_reconciling()
+        || reader.feed_position_and_epoch()?.is_none())
 }

@@ -53,8 +53,8 @@ pub(crate) fn out_of_resources(error: &std::io::Error) -> RpcError {
 
 pub(super) fn append_failed(name: &str, error: &AppendError) -> RpcError {
     match error {
-        AppendError::Fenced(why) => fenced(name, why),
-        AppendError::Full => full(name),
+        AppendError::Fenced(why) => disk_failed_error(name, why),
+        AppendError::Full => disk_full_error(name),
         AppendError::Busy => RpcError::new(
             ErrorCode::Busy,
             format!("the write queue of disk {name} is full"),
@@ -64,7 +64,7 @@ pub(super) fn append_failed(name: &str, error: &AppendError) -> RpcError {
     }
 }
 
-pub(super) fn fenced(name: &str, why: &str) -> RpcError {
+pub(super) fn disk_failed_error(name: &str, why: &str) -> RpcError {
     RpcError::new(
         ErrorCode::DiskFailed,
         format!("disk {name} has failed and rejects writes: {why}"),
@@ -72,7 +72,7 @@ pub(super) fn fenced(name: &str, why: &str) -> RpcError {
     .hint("replace the disk, or restart the node to have it checked")
 }
 
-pub(super) fn stalled(name: &str, since: Duration) -> RpcError {
+pub(super) fn disk_stalled_error(name: &str, since: Duration) -> RpcError {
     let reason = format!(
         "a write to disk {name} has been stalled for {} s",
         since.as_secs()
@@ -81,6 +81,6 @@ pub(super) fn stalled(name: &str, since: Duration) -> RpcError {
         .hint("check the disk with `smartctl -a`, and check the kernel log")
 }
 
-pub(super) fn full(name: &str) -> RpcError {
+pub(super) fn disk_full_error(name: &str) -> RpcError {
     RpcError::new(ErrorCode::DiskFull, format!("disk {name} is full")).hint("add disks or nodes")
 }

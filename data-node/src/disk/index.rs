@@ -34,9 +34,9 @@ use super::piece::{JournalEntry, PieceHeader};
 pub(crate) use batch::IndexBatch;
 pub(crate) use entry::{IndexEntry, PieceLocation, PieceState};
 use layout::{
-    COUNTS_KEY, FEED_KEY, FENCE_KEY, LOSS_KEY, PIECES, POSITION_KEY, SEGMENTS, STAGED, TRASH,
-    decode_entry, decode_pair, encode_entry, encode_pair, kind_key, parse_key, piece_key,
-    segment_key,
+    COUNTS_KEY, FEED_KEY, FENCE_KEY, PIECE_PREFIX, POSITION_KEY, SEGMENT_PREFIX, STAGED_PREFIX,
+    TRASH_PREFIX, UNREPORTED_LOSS_KEY, decode_entry, decode_pair, encode_entry, encode_pair,
+    parse_key, piece_key, prefixed_key, segment_key,
 };
 pub(crate) use reader::IndexReader;
 
@@ -90,7 +90,7 @@ impl Index {
         let fenced_before_ms = pair(FENCE_KEY)?.map_or(0, |p| p.0);
 
         let mut live_bytes = BTreeMap::new();
-        for (key, value) in store.scan(&[SEGMENTS], None, usize::MAX)? {
+        for (key, value) in store.scan(&[SEGMENT_PREFIX], None, usize::MAX)? {
             let segment = key
                 .get(1..)
                 .and_then(|k| k.try_into().ok())
@@ -122,7 +122,7 @@ impl Index {
         (*self, _) = Self::load(self.reader.0.clone())?;
 
         let mut batch = IndexBatch::default();
-        self.set_lost(&mut batch, true);
+        self.set_unreported_loss(&mut batch, true);
         self.apply(batch)
     }
 
@@ -221,7 +221,7 @@ impl Index {
         let before = self.entry(batch, &key)?;
         let (state, retention_ms) = match &before {
             Some(old) if old.location.state != PieceState::Trash => {
-                if old.location.is_later_than(header) {
+                if old.location.supersedes(header) {
                     return Ok(false);
                 }
                 self.subtract_from_counts(&old.location);
@@ -229,7 +229,7 @@ impl Index {
             }
             // A piece discarded as corrupt may still have valid receipts, so keep its retention timestamp.
             Some(trash) => {
-                batch.0.insert(kind_key(TRASH, &key), None);
+                batch.0.insert(prefixed_key(TRASH_PREFIX, &key), None);
                 (PieceState::Staged, trash.held_until_ms)
             }
             None => (
@@ -353,7 +353,7 @@ impl Index {
     ///
     /// If the upload fence has passed the piece's retention timestamp, the piece becomes trash and the
     /// position for its tombstone is returned. Otherwise the piece is kept as staged.
-    pub(crate) fn release(
+    pub(crate) fn release_piece(
         &mut self,
         batch: &mut IndexBatch,
         key: &PoolChunk,
@@ -414,13 +414,13 @@ impl Index {
         if held.location.state != PieceState::Trash {
             self.subtract_from_counts(&held.location);
         }
-        for kind in [PIECES, STAGED, TRASH] {
-            batch.0.insert(kind_key(kind, key), None);
+        for kind in [PIECE_PREFIX, STAGED_PREFIX, TRASH_PREFIX] {
+            batch.0.insert(prefixed_key(kind, key), None);
         }
         Ok(())
     }
 
-    pub(crate) fn set_feed(&self, batch: &mut IndexBatch, position: u64, epoch: u64) {
+    pub(crate) fn set_feed_position(&self, batch: &mut IndexBatch, position: u64, epoch: u64) {
         batch
             .0
             .insert(FEED_KEY.to_vec(), Some(encode_pair(position, epoch)));
@@ -438,8 +438,10 @@ impl Index {
 
     /// Sets or clears the data loss flag. The flag means that the disk has lost pieces without
     /// knowing which, and has not told the metadata nodes yet.
-    pub(crate) fn set_lost(&self, batch: &mut IndexBatch, lost: bool) {
-        batch.0.insert(LOSS_KEY.to_vec(), lost.then(Vec::new));
+    pub(crate) fn set_unreported_loss(&self, batch: &mut IndexBatch, lost: bool) {
+        batch
+            .0
+            .insert(UNREPORTED_LOSS_KEY.to_vec(), lost.then(Vec::new));
     }
 
     /// Removes the live byte count of a deleted segment.
@@ -469,11 +471,13 @@ impl Index {
     fn put(&self, batch: &mut IndexBatch, key: &PoolChunk, held: IndexEntry) {
         let state = held.location.state;
         batch.0.insert(
-            kind_key(STAGED, key),
+            prefixed_key(STAGED_PREFIX, key),
             (state == PieceState::Staged).then(Vec::new),
         );
         if state == PieceState::Trash {
-            batch.0.insert(kind_key(TRASH, key), Some(Vec::new()));
+            batch
+                .0
+                .insert(prefixed_key(TRASH_PREFIX, key), Some(Vec::new()));
         }
         batch.0.insert(piece_key(key), Some(encode_entry(&held)));
     }

@@ -23,7 +23,7 @@ use super::sign::{DiskSigner, PendingReceipt};
 use super::stats::DiskStats;
 
 /// Maximum number of operations in one index batch.
-const BATCH: usize = 512;
+const MAX_BATCH_SIZE: usize = 512;
 /// Interval between index flushes, which bounds how much of the journal the next start must replay.
 const FLUSH_EVERY: Duration = Duration::from_secs(5);
 /// Once the index has this many pieces, it is no longer flushed periodically, and the database
@@ -100,7 +100,7 @@ struct Replies {
 
 /// Returns whether the disk reports missing pieces. False only when a test injects the `false_receipts`
 /// fault.
-pub(crate) fn is_honest() -> bool {
+pub(crate) fn reports_missing_pieces() -> bool {
     #[cfg(feature = "testing")]
     let honest = !crate::injected::active().false_receipts;
     #[cfg(not(feature = "testing"))]
@@ -139,11 +139,11 @@ impl IndexWriter {
 
         while let Ok(first) = queue.recv() {
             let mut ops = vec![first];
-            ops.extend(queue.try_iter().take(BATCH - 1));
+            ops.extend(queue.try_iter().take(MAX_BATCH_SIZE - 1));
             let stop = ops.iter().any(|w| matches!(w, IndexOp::Stop));
 
             let mut replies = Replies::default();
-            let outcome = self.process_guarded(ops, &mut replies);
+            let outcome = self.process_batch_or_fail_disk(ops, &mut replies);
             self.send_replies(replies, &outcome);
             self.write_tombstones();
             if stop {
@@ -182,7 +182,7 @@ impl IndexWriter {
     ///
     /// After the first error or panic, every later batch fails too. Otherwise a later batch could advance the
     /// index position past the lost one.
-    fn process_guarded(
+    fn process_batch_or_fail_disk(
         &mut self,
         ops: Vec<IndexOp>,
         replies: &mut Replies,
@@ -255,7 +255,8 @@ impl IndexWriter {
                     .iter()
                     .try_for_each(|item| self.apply_feed_item(own, item))?;
                 if let Some((position, epoch)) = position {
-                    self.index.set_feed(&mut self.batch, position, epoch);
+                    self.index
+                        .set_feed_position(&mut self.batch, position, epoch);
                 }
             }
             IndexOp::Known(asked, known) => self.reconcile(&asked, &known)?,
@@ -265,7 +266,7 @@ impl IndexWriter {
             IndexOp::TombstonesFailed(mut tombstones) => {
                 self.failed_tombstones.append(&mut tombstones)
             }
-            IndexOp::Rotten(key, position) => self.discard(&key, position)?,
+            IndexOp::Rotten(key, position) => self.discard_corrupt_piece(&key, position)?,
             IndexOp::BeginMoves(pieces, reply) => {
                 let answers = self.begin_moves(&pieces)?;
                 let _ = reply.send(answers);
@@ -280,8 +281,8 @@ impl IndexWriter {
             }
             IndexOp::Retired(segment) => index.forget_segment(batch, segment),
             IndexOp::LossReported => {
-                index.set_lost(batch, false);
-                self.stats.set_lost(false);
+                index.set_unreported_loss(batch, false);
+                self.stats.set_unreported_loss(false);
             }
             IndexOp::Stop => {}
         }
@@ -292,7 +293,7 @@ impl IndexWriter {
         match item {
             FeedItem::Committed { chunk, counted } => {
                 let is_present = self.index.mark_committed(&mut self.batch, chunk)?;
-                if !is_present && counted.contains(&own) && is_honest() {
+                if !is_present && counted.contains(&own) && reports_missing_pieces() {
                     tracing::error!(
                         name: "a_piece_that_a_commit_counts_on_is_not_here",
                         chunk = %chunk.chunk,
@@ -306,7 +307,7 @@ impl IndexWriter {
                 }
                 Ok(())
             }
-            FeedItem::Deleted(chunk) => self.release(chunk),
+            FeedItem::Deleted(chunk) => self.release_piece(chunk),
             FeedItem::Released {
                 pool, pg, pg_bits, ..
             } => self.release_group(*pool, *pg, *pg_bits),
@@ -323,7 +324,7 @@ impl IndexWriter {
         if let Some(held) = self.index.entry(&self.batch, key)? {
             let slot = held.location.slot;
             let digest = held.location.digest(key);
-            self.stats.add_doubted(DoubtedPiece {
+            self.stats.queue_digest_check(DoubtedPiece {
                 key: *key,
                 slot,
                 digest,
@@ -343,14 +344,14 @@ impl IndexWriter {
             if committed.contains(key) {
                 self.index.mark_committed(&mut self.batch, key)?;
             } else if !known.deletion_held {
-                self.release(key)?;
+                self.release_piece(key)?;
             }
         }
         Ok(())
     }
 
-    fn release(&mut self, key: &PoolChunk) -> Result<(), StoreError> {
-        if let Some(up_to) = self.index.release(&mut self.batch, key)? {
+    fn release_piece(&mut self, key: &PoolChunk) -> Result<(), StoreError> {
+        if let Some(up_to) = self.index.release_piece(&mut self.batch, key)? {
             self.queue_tombstone(*key, up_to);
         }
         Ok(())
@@ -367,11 +368,16 @@ impl IndexWriter {
 
         let mut after = None;
         loop {
-            let page =
-                self.index
-                    .reader()
-                    .pieces_between(pool, (low, high), after.as_ref(), BATCH)?;
-            after = page.last().copied().filter(|_| page.len() == BATCH);
+            let page = self.index.reader().pieces_between(
+                pool,
+                (low, high),
+                after.as_ref(),
+                MAX_BATCH_SIZE,
+            )?;
+            after = page
+                .last()
+                .copied()
+                .filter(|_| page.len() == MAX_BATCH_SIZE);
             keys.extend(page);
             if after.is_none() {
                 break;
@@ -380,10 +386,14 @@ impl IndexWriter {
 
         // Use the current batch, so that the release is atomic with the feed position and never applied
         // twice.
-        keys.iter().try_for_each(|key| self.release(key))
+        keys.iter().try_for_each(|key| self.release_piece(key))
     }
 
-    fn discard(&mut self, key: &PoolChunk, position: Position) -> Result<(), StoreError> {
+    fn discard_corrupt_piece(
+        &mut self,
+        key: &PoolChunk,
+        position: Position,
+    ) -> Result<(), StoreError> {
         let held = self.index.entry(&self.batch, key)?;
         if let Some(held) = held
             .filter(|h| h.location.position == position && h.location.state != PieceState::Trash)
@@ -446,7 +456,11 @@ impl IndexWriter {
 
     /// Writes tombstones for trash left by a previous run, which may have exited before they were durable.
     fn retry_tombstones(&mut self) {
-        let left = self.index.reader().trash(usize::MAX).unwrap_or_default();
+        let left = self
+            .index
+            .reader()
+            .list_trash(usize::MAX)
+            .unwrap_or_default();
         for key in left {
             if let Ok(Some(held)) = self.index.entry(&self.batch, &key) {
                 self.tombstones.push(Tombstone {
@@ -462,7 +476,7 @@ impl IndexWriter {
     /// Appends the pending tombstones to the journal. Failed appends are retried later, and their pieces stay
     /// trash until then.
     fn write_tombstones(&mut self) {
-        for chunk in self.tombstones.chunks(BATCH) {
+        for chunk in self.tombstones.chunks(MAX_BATCH_SIZE) {
             let tombstones = chunk.to_vec();
             let record = |t: &Tombstone| Record {
                 kind: KIND_TOMBSTONE,

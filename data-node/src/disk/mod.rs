@@ -20,7 +20,7 @@ mod testing;
 
 pub(crate) use error::{DiskError, out_of_resources};
 pub(crate) use index::{PieceLocation, PieceState};
-pub(crate) use index_writer::is_honest;
+pub(crate) use index_writer::reports_missing_pieces;
 pub(crate) use known_folders::KnownDisks;
 pub(crate) use piece::PieceHeader;
 pub(crate) use sign::ShardSignature;

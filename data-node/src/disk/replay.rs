@@ -10,7 +10,7 @@ use super::piece::JournalEntry;
 use super::stats::DiskStats;
 
 /// Number of replayed records per index batch.
-const REPLAY_BATCH: usize = 512;
+const RECORDS_PER_REPLAY_BATCH: usize = 512;
 
 /// Returns whether the damage includes the record at `at`.
 fn affects(damage: &Damage<'_>, at: Position) -> bool {
@@ -80,7 +80,7 @@ pub(super) fn replay(
         let entered = index.index_record(&mut batch, &entry, found.position, found.payload_length);
         entered.map_err(|e| e.to_string())?;
         batched += 1;
-        if batched >= REPLAY_BATCH && covered.is_none() {
+        if batched >= RECORDS_PER_REPLAY_BATCH && covered.is_none() {
             batched = 0;
             index
                 .apply(std::mem::take(&mut batch))
@@ -119,7 +119,7 @@ pub(super) fn replay(
         }
     }
     if lost {
-        index.set_lost(&mut batch, true);
+        index.set_unreported_loss(&mut batch, true);
     }
 
     // A segment may have been deleted without the index recording it.

@@ -12,10 +12,10 @@ use wmall_proto::{ErrorCode, RpcError};
 use super::piece::PieceHeader;
 
 /// The digest and the number of writers, by chunk and slot.
-type Writes = HashMap<(PoolChunk, u8), (PieceDigest, usize)>;
+type ShardWritesBySlot = HashMap<(PoolChunk, u8), (PieceDigest, usize)>;
 
 #[derive(Default)]
-pub(crate) struct ShardsInFlight(Mutex<Writes>);
+pub(crate) struct ShardsInFlight(Mutex<ShardWritesBySlot>);
 
 /// Guard for a write in progress. While it exists, a different shard for the same slot is rejected.
 pub(crate) struct ShardWrite<'a> {
@@ -24,7 +24,7 @@ pub(crate) struct ShardWrite<'a> {
 }
 
 impl ShardsInFlight {
-    fn writes(&self) -> MutexGuard<'_, Writes> {
+    fn writes(&self) -> MutexGuard<'_, ShardWritesBySlot> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

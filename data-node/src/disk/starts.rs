@@ -9,11 +9,11 @@ use std::path::Path;
 use wmall_journal::IoFault;
 use wmall_runtime::folder::write_durably;
 
-const FILE: &str = "starts";
+const START_COUNTER_FILE: &str = "starts";
 
 /// Durably increments the start counter and returns it. A missing file counts as zero.
 pub(super) fn increment(directory: &Path) -> io::Result<u64> {
-    let before: u64 = match fs::read_to_string(directory.join(FILE)) {
+    let before: u64 = match fs::read_to_string(directory.join(START_COUNTER_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
         // Treat an unreadable counter as zero. The metadata nodes supply the correct value at registration.
         Err(error)
@@ -32,7 +32,12 @@ pub(super) fn increment(directory: &Path) -> io::Result<u64> {
 
 /// Durably sets the start counter.
 pub(super) fn set(directory: &Path, starts: u64) -> io::Result<()> {
-    write_durably(directory, FILE, format!("{starts}\n").as_bytes(), 0o644)
+    write_durably(
+        directory,
+        START_COUNTER_FILE,
+        format!("{starts}\n").as_bytes(),
+        0o644,
+    )
 }
 
 #[cfg(test)]
@@ -54,7 +59,7 @@ mod tests {
         assert_eq!(increment(directory.path()).unwrap(), 71);
 
         for junk in [&b"junk"[..], b"\xff\xfe"] {
-            fs::write(directory.path().join(FILE), junk).unwrap();
+            fs::write(directory.path().join(START_COUNTER_FILE), junk).unwrap();
             assert_eq!(increment(directory.path()).unwrap(), 1);
         }
     }

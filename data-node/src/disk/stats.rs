@@ -18,14 +18,14 @@ use super::index::{Index, PieceCounts};
 
 /// Maximum number of corrupt or missing pieces queued for reporting. On overflow the disk sets its data loss
 /// flag, so that all its placement groups are rechecked.
-const MAX_CORRUPT: usize = 65_536;
+const MAX_QUEUED_CORRUPT_PIECES: usize = 65_536;
 /// Size limit of both the `replaced` set and the `doubted` queue of `DiskStats`. A wrong shard that
 /// does not fit is detected only if the disk is challenged to prove that piece.
-const MAX_REPLACED: usize = 4096;
-/// Maximum number of requested but missing pieces queued for reporting; `MAX_REQUESTED_PER_CALLER` is the limit per
+const MAX_SUSPECT_SHARDS: usize = 4096;
+/// Maximum number of requested but missing pieces queued for reporting; `MAX_MISSING_REPORTS_PER_CALLER` is the limit per
 /// caller. Further pieces are dropped until they are requested again.
-const MAX_REQUESTED: usize = 1024;
-const MAX_REQUESTED_PER_CALLER: usize = 64;
+const MAX_MISSING_REPORTS: usize = 1024;
+const MAX_MISSING_REPORTS_PER_CALLER: usize = 64;
 
 /// Shared counters and status flags of a disk, updated by its threads.
 #[derive(Default)]
@@ -78,11 +78,11 @@ impl DiskStats {
         }
     }
 
-    pub(super) fn end(&self) -> (u64, u64) {
+    pub(super) fn last_indexed_position(&self) -> (u64, u64) {
         *lock(&self.end)
     }
 
-    pub(super) fn fenced_before_ms(&self) -> u64 {
+    pub(super) fn upload_fence_ms(&self) -> u64 {
         self.fenced_before_ms.load(Ordering::Relaxed)
     }
 
@@ -110,11 +110,11 @@ impl DiskStats {
         self.reconciling.load(Ordering::Acquire)
     }
 
-    pub(super) fn set_lost(&self, lost: bool) {
+    pub(super) fn set_unreported_loss(&self, lost: bool) {
         self.lost.store(lost, Ordering::Release);
     }
 
-    pub(super) fn lost(&self) -> bool {
+    pub(super) fn has_unreported_loss(&self) -> bool {
         self.lost.load(Ordering::Acquire)
     }
 
@@ -124,16 +124,16 @@ impl DiskStats {
 
     pub(super) fn add_corrupt(&self, key: PoolChunk) {
         let mut corrupt = lock(&self.corrupt);
-        if corrupt.len() < MAX_CORRUPT {
+        if corrupt.len() < MAX_QUEUED_CORRUPT_PIECES {
             corrupt.push(key);
         } else {
-            self.set_lost(true);
+            self.set_unreported_loss(true);
         }
     }
 
     pub(super) fn record_replaced(&self, key: PoolChunk) {
         let mut replaced = lock(&self.replaced);
-        if replaced.len() >= MAX_REPLACED {
+        if replaced.len() >= MAX_SUSPECT_SHARDS {
             replaced.pop_first();
         }
         replaced.insert(key);
@@ -143,14 +143,14 @@ impl DiskStats {
         lock(&self.replaced).remove(key)
     }
 
-    pub(super) fn add_doubted(&self, piece: DoubtedPiece) {
+    pub(super) fn queue_digest_check(&self, piece: DoubtedPiece) {
         let mut doubted = lock(&self.doubted);
-        if doubted.len() < MAX_REPLACED {
+        if doubted.len() < MAX_SUSPECT_SHARDS {
             doubted.push(piece);
         }
     }
 
-    pub(super) fn take_doubted(&self, limit: usize) -> Vec<DoubtedPiece> {
+    pub(super) fn take_pending_digest_checks(&self, limit: usize) -> Vec<DoubtedPiece> {
         let mut doubted = lock(&self.doubted);
         let n = doubted.len().min(limit);
         doubted.drain(..n).collect()
@@ -158,10 +158,11 @@ impl DiskStats {
 
     /// Queues a report that caller `by` requested a piece which the cluster map assigns to this disk, but
     /// which is missing.
-    pub(super) fn add_requested(&self, key: PoolChunk, by: &NodeName) {
+    pub(super) fn queue_missing_piece(&self, key: PoolChunk, by: &NodeName) {
         let mut asked = lock(&self.requested);
-        let has_room = asked.len() < MAX_REQUESTED
-            && asked.values().filter(|caller| *caller == by).count() < MAX_REQUESTED_PER_CALLER;
+        let has_room = asked.len() < MAX_MISSING_REPORTS
+            && asked.values().filter(|caller| *caller == by).count()
+                < MAX_MISSING_REPORTS_PER_CALLER;
         if has_room {
             asked.entry(key).or_insert_with(|| by.clone());
         }
@@ -174,7 +175,7 @@ impl DiskStats {
     }
 
     /// Removes and returns the missing pieces that callers requested, without duplicates.
-    pub(super) fn take_requested(&self) -> Vec<PoolChunk> {
+    pub(super) fn take_missing_pieces(&self) -> Vec<PoolChunk> {
         std::mem::take(&mut *lock(&self.requested))
             .into_keys()
             .collect()
@@ -198,27 +199,27 @@ mod tests {
         let stats = DiskStats::default();
         let name = |n: u32| NodeName::new(format!("user-{n}")).unwrap();
 
-        (0..1000).for_each(|n| stats.add_requested(key(n), &name(0)));
-        stats.add_requested(key(5000), &name(1));
+        (0..1000).for_each(|n| stats.queue_missing_piece(key(n), &name(0)));
+        stats.queue_missing_piece(key(5000), &name(1));
         assert_eq!(
-            stats.take_requested().len(),
-            MAX_REQUESTED_PER_CALLER + 1,
+            stats.take_missing_pieces().len(),
+            MAX_MISSING_REPORTS_PER_CALLER + 1,
             "one caller has its share"
         );
 
         for caller in 0..100 {
-            (0..100).for_each(|n| stats.add_requested(key(caller * 100 + n), &name(caller)));
+            (0..100).for_each(|n| stats.queue_missing_piece(key(caller * 100 + n), &name(caller)));
         }
-        assert_eq!(stats.take_requested().len(), MAX_REQUESTED);
+        assert_eq!(stats.take_missing_pieces().len(), MAX_MISSING_REPORTS);
         assert!(
-            !stats.lost() && stats.take_requested().is_empty(),
+            !stats.has_unreported_loss() && stats.take_missing_pieces().is_empty(),
             "no groups are looked through for it"
         );
 
-        stats.add_requested(key(7), &name(1));
-        stats.add_requested(key(7), &name(2));
+        stats.queue_missing_piece(key(7), &name(1));
+        stats.queue_missing_piece(key(7), &name(2));
         assert_eq!(
-            (stats.take_requested(), stats.take_corrupt(9)),
+            (stats.take_missing_pieces(), stats.take_corrupt(9)),
             (vec![key(7)], vec![])
         );
     }
@@ -226,12 +227,15 @@ mod tests {
     #[test]
     fn corrupt_queue_overflow_flags_data_loss() {
         let stats = DiskStats::default();
-        (0..MAX_CORRUPT as u32).for_each(|n| stats.add_corrupt(key(n)));
-        assert!(!stats.lost());
+        (0..MAX_QUEUED_CORRUPT_PIECES as u32).for_each(|n| stats.add_corrupt(key(n)));
+        assert!(!stats.has_unreported_loss());
 
         stats.add_corrupt(key(1 << 30));
-        assert!(stats.lost());
+        assert!(stats.has_unreported_loss());
         assert_eq!(stats.take_corrupt(1000).len(), 1000);
-        assert_eq!(stats.take_corrupt(usize::MAX).len(), MAX_CORRUPT - 1000);
+        assert_eq!(
+            stats.take_corrupt(usize::MAX).len(),
+            MAX_QUEUED_CORRUPT_PIECES - 1000
+        );
     }
 }

@@ -45,12 +45,12 @@ pub(crate) use write::NewPiece;
 
 pub(crate) use verify::{MAX_RELOCATION_RETRIES, Verification};
 
-/// Minimum segment size, which must fit the largest piece. Large disks use segments of up to `MAX_SEGMENT` to
+/// Minimum segment size, which must fit the largest piece. Large disks use segments of up to `MAX_SEGMENT_BYTES` to
 /// limit the number of files.
-const MIN_SEGMENT: u64 = 32 << 20;
-const MAX_SEGMENT: u64 = 1 << 30;
+const MIN_SEGMENT_BYTES: u64 = 32 << 20;
+const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 /// Capacity of the journal's append queue, in bytes.
-const QUEUE_BYTES: usize = 128 << 20;
+const APPEND_QUEUE_BYTES: usize = 128 << 20;
 /// File system space that segments leave free for the index and other files. A failed index write fails the
 /// disk, whereas a full disk should only reject puts.
 pub(crate) const RESERVED_FREE_BYTES: u64 = 32 << 20;
@@ -116,7 +116,7 @@ struct DiskParts {
 
 /// Returns the segment size for this disk, in bytes.
 fn segment_size(config: &DiskConfig) -> u64 {
-    (config.max_bytes / 64).clamp(MIN_SEGMENT, MAX_SEGMENT)
+    (config.max_bytes / 64).clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES)
 }
 
 /// Returns the maximum number of files that a disk may have open: as many segments as can fit, plus a margin
@@ -190,7 +190,7 @@ impl DiskStore {
             segment_bytes,
             max_bytes: config.max_bytes,
             reserve_bytes: segment_bytes,
-            queue_bytes: QUEUE_BYTES,
+            queue_bytes: APPEND_QUEUE_BYTES,
             replay_from,
             name: format!("disk-{}", config.name),
         };
@@ -199,7 +199,7 @@ impl DiskStore {
         let journal = Arc::new(replay(disk, options, &mut index, replay_from, &stats)?);
         let reader = index.reader();
         stats.update_from(&index);
-        stats.set_lost(reader.lost()?);
+        stats.set_unreported_loss(reader.has_unreported_loss()?);
 
         let (index_ops, queue) = mpsc::channel();
         let signer = Arc::new(DiskSigner::new(cluster, &superblock));
@@ -268,13 +268,13 @@ impl DiskStore {
 
     /// Returns the start counter: the number of times the disk has been opened, unless the metadata nodes
     /// raised it.
-    pub(crate) fn starts(&self) -> u64 {
+    pub(crate) fn start_count(&self) -> u64 {
         self.starts.load(Ordering::Acquire)
     }
 
     /// Durably raises the start counter to `starts`, a value that no clone of the disk has used. Blocking.
-    pub(crate) fn raise_starts(&self, starts: u64) -> std::io::Result<()> {
-        if starts > self.starts() {
+    pub(crate) fn raise_start_count(&self, starts: u64) -> std::io::Result<()> {
+        if starts > self.start_count() {
             starts::set(&self.config.path, starts)?;
             self.starts.store(starts, Ordering::Release);
         }
@@ -306,7 +306,7 @@ impl DiskStore {
             segment_bytes,
             dead_bytes,
             reserved_bytes,
-            end: self.stats.end(),
+            end: self.stats.last_indexed_position(),
             failed,
             full: self.stats.full(),
             delay: self.journal.delay(),
@@ -339,8 +339,8 @@ impl DiskStore {
     }
 
     /// Returns the upload fence. Puts of uploads that started before this time are rejected.
-    pub(crate) fn fenced_before_ms(&self) -> u64 {
-        self.stats.fenced_before_ms()
+    pub(crate) fn upload_fence_ms(&self) -> u64 {
+        self.stats.upload_fence_ms()
     }
 
     /// Queues commit feed items for the index writer, with the feed position and epoch if given. They are
@@ -359,15 +359,15 @@ impl DiskStore {
     }
 
     /// Returns the commit feed position and epoch, or `None` if the index has never followed the feed.
-    pub(crate) fn feed(&self) -> Result<Option<(u64, u64)>, StoreError> {
-        self.fail_on_index_error(self.reader.feed())
+    pub(crate) fn feed_position_and_epoch(&self) -> Result<Option<(u64, u64)>, StoreError> {
+        self.fail_on_index_error(self.reader.feed_position_and_epoch())
     }
 
     /// Returns whether the disk has applied the commit feed up to `index`, and no full reconciliation scan is
     /// in progress.
     pub(crate) fn is_caught_up_to(&self, index: u64) -> bool {
         !self.stats.is_reconciling()
-            && matches!(self.reader.feed(), Ok(Some((position, _))) if position >= index)
+            && matches!(self.reader.feed_position_and_epoch(), Ok(Some((position, _))) if position >= index)
     }
 
     /// Records whether a full reconciliation scan is in progress.
@@ -381,7 +381,10 @@ impl DiskStore {
         if self.stats.is_reconciling() {
             return None;
         }
-        self.feed().ok().flatten().map(|(position, _)| position)
+        self.feed_position_and_epoch()
+            .ok()
+            .flatten()
+            .map(|(position, _)| position)
     }
 
     pub(crate) fn flush(&self) {

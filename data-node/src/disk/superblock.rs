@@ -18,7 +18,7 @@ use crate::topology_file;
 
 const FILE: &str = "disk.json";
 /// Temporary file that an interrupted format leaves behind.
-const UNFINISHED: &str = "disk.json.new";
+const TEMPORARY_FILE: &str = "disk.json.new";
 const VERSION: u32 = 1;
 
 /// Error from formatting a disk or loading its superblock.
@@ -123,7 +123,7 @@ impl Superblock {
         fs::create_dir_all(directory).map_err(failed)?;
 
         let ours = |e: &fs::DirEntry| {
-            let named = e.file_name() == UNFINISHED
+            let named = e.file_name() == TEMPORARY_FILE
                 || topology_file::FILES
                     .iter()
                     .any(|file| e.file_name() == *file);
@@ -215,7 +215,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("lost+found")).unwrap();
         for left in ["", "{\"version\":1,\"incarn"] {
-            fs::write(directory.path().join(UNFINISHED), left).unwrap();
+            fs::write(directory.path().join(TEMPORARY_FILE), left).unwrap();
             assert!(matches!(
                 Superblock::load(directory.path()),
                 Err(FormatError::NotFormatted(_))
@@ -233,7 +233,7 @@ mod tests {
             fs::remove_file(directory.path().join(FILE)).unwrap();
         }
 
-        fs::write(directory.path().join(UNFINISHED), "").unwrap();
+        fs::write(directory.path().join(TEMPORARY_FILE), "").unwrap();
         fs::write(directory.path().join("thesis.txt"), "mine").unwrap();
         assert!(matches!(
             Superblock::format(directory.path()),
@@ -249,7 +249,7 @@ mod tests {
 
         // A directory with the temporary file's name counts as foreign content.
         let foreign = tempfile::tempdir().unwrap();
-        fs::create_dir(foreign.path().join(UNFINISHED)).unwrap();
+        fs::create_dir(foreign.path().join(TEMPORARY_FILE)).unwrap();
         assert!(matches!(
             Superblock::format(foreign.path()),
             Err(FormatError::NotEmpty(_))

@@ -13,13 +13,13 @@ use super::piece::{KIND_COPY, KIND_PIECE, KIND_STAMP, KIND_TOMBSTONE, PieceHeade
 use super::replay::replay;
 use super::stats::DiskStats;
 
-const SEGMENT: u64 = 8192;
+const SEGMENT_BYTES: u64 = 8192;
 
 fn options() -> Options {
     Options {
         identity: [5; 16],
         nonce: |number| [number as u8; 16],
-        segment_bytes: SEGMENT,
+        segment_bytes: SEGMENT_BYTES,
         max_bytes: 1 << 20,
         reserve_bytes: 0,
         queue_bytes: 1 << 20,
@@ -96,8 +96,8 @@ fn replayed_pieces(disk: Arc<SimDisk>) -> Option<Vec<String>> {
 /// same result.
 pub fn scan_any_segment(at: u16, junk: &[u8]) {
     let disk = populated_disk();
-    let at = u64::from(at) % SEGMENT;
-    let junk = &junk[..junk.len().min((SEGMENT - at) as usize)];
+    let at = u64::from(at) % SEGMENT_BYTES;
+    let junk = &junk[..junk.len().min((SEGMENT_BYTES - at) as usize)];
     if let Ok(file) = disk.open("0000000000.seg") {
         let _ = file
             .write_at(&[Bytes::copy_from_slice(junk)], at)

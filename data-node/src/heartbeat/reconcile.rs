@@ -4,10 +4,10 @@ use wmall_proto::RpcError;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_runtime::clock::now_ms;
 
-use super::{HeartbeatLoop, ReconcileScan, bounded_fence};
+use super::{HeartbeatLoop, ReconcileScan, cap_upload_fence};
 
 /// Maximum number of pieces per `CheckCommitted` request.
-const CHECK_PAGE: usize = 1024;
+const PIECES_PER_COMMIT_CHECK: usize = 1024;
 
 impl HeartbeatLoop {
     /// Reconciles the next page of the current scan with the metadata nodes. Returns true if the scan is not
@@ -36,9 +36,9 @@ impl HeartbeatLoop {
         let store = disk.clone();
         let scanning = wmall_tasks::blocking(move || match all {
             true => store
-                .pieces(after.as_ref(), CHECK_PAGE)
+                .pieces(after.as_ref(), PIECES_PER_COMMIT_CHECK)
                 .map(|page| (page.clone(), page.last().copied())),
-            false => store.staged(after, CHECK_PAGE),
+            false => store.list_staged(after, PIECES_PER_COMMIT_CHECK),
         });
         // An index read error has already marked the disk as failed. Continue with the next disk.
         let (page, next) = scanning
@@ -61,7 +61,7 @@ impl HeartbeatLoop {
             };
 
             known.fenced_before_ms =
-                bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
+                cap_upload_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
             disk.reconcile(page, known);
         }
 

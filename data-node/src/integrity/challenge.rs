@@ -32,7 +32,7 @@ pub(crate) fn answer(
     for _ in 0..MAX_RELOCATION_RETRIES {
         let located = disk.locate(&key)?.ok_or_else(missing)?;
         // A replica is valid for any slot, and is kept when its disk changes slots. A shard must match.
-        if !located.fits(challenge.slot) {
+        if !located.can_serve_slot(challenge.slot) {
             return Err(missing());
         }
 

@@ -33,7 +33,7 @@ use crate::topology_cache::TopologyCache;
 const MAX_RANGE_REQUESTS: usize = 512;
 /// In the startup pass, the pause after a placement group is this multiple of the time it took, and at least
 /// `MIN_PAUSE`. A thousand groups then take a few minutes, without overloading the metadata nodes.
-const PAUSE_FACTOR: u32 = 4;
+const STARTUP_PAUSE_FACTOR: u32 = 4;
 const MIN_PAUSE: Duration = Duration::from_millis(50);
 /// Retry delay while the disk catches up with the commit feed, or while a placement group is changing.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -71,7 +71,7 @@ struct StartupPass(VecDeque<(GroupSlot, u32)>);
 impl StartupPass {
     /// Queues the disk's placement groups, most recently changed replica sets first.
     fn new(topology: &Topology, disk: DiskId) -> Self {
-        let mut groups: Vec<(u64, GroupSlot)> = groups_of(topology, disk).collect();
+        let mut groups: Vec<(u64, GroupSlot)> = clean_groups_of(topology, disk).collect();
         groups.sort_by_key(|(version, _)| std::cmp::Reverse(*version));
         Self(groups.into_iter().map(|(_, group)| (group, 0)).collect())
     }
@@ -98,7 +98,7 @@ impl StartupPass {
 impl RangeComparer {
     /// Runs until shutdown is requested.
     pub(crate) async fn run(self, shutdown: Shutdown) {
-        if !crate::disk::is_honest() {
+        if !crate::disk::reports_missing_pieces() {
             return;
         }
 
@@ -133,7 +133,7 @@ impl RangeComparer {
             };
 
             at = Some(range.clone());
-            if let Err(error) = self.compare(disk, id, slot, range).await {
+            if let Err(error) = self.compare_group(disk, id, slot, range).await {
                 tracing::debug!(
                     name: "a_group_was_not_compared",
                     %error, disk = %disk.name,
@@ -163,7 +163,7 @@ impl RangeComparer {
         while let Some((range, slot)) = pass.next().cloned().filter(|_| !disk.usage().failed) {
             let started = Instant::now();
             let compared = self
-                .compare(disk, id, slot, range)
+                .compare_group(disk, id, slot, range)
                 .await
                 .unwrap_or_else(|error| {
                     tracing::debug!(
@@ -176,7 +176,9 @@ impl RangeComparer {
 
             pass.record(compared);
             let pause = match compared {
-                ComparisonOutcome::Checked => (started.elapsed() * PAUSE_FACTOR).max(MIN_PAUSE),
+                ComparisonOutcome::Checked => {
+                    (started.elapsed() * STARTUP_PAUSE_FACTOR).max(MIN_PAUSE)
+                }
                 ComparisonOutcome::NotNow | ComparisonOutcome::Unready => RETRY_DELAY,
             };
             tokio::time::sleep(pause.min(self.interval)).await;
@@ -190,7 +192,7 @@ impl RangeComparer {
     }
 
     /// Compares one placement group with the metadata, splitting the ranges that differ.
-    async fn compare(
+    async fn compare_group(
         &self,
         disk: &Arc<DiskStore>,
         id: DiskId,
@@ -226,7 +228,8 @@ impl RangeComparer {
                     }
                 }
                 Response::Range(RangeVerdict::Chunks(wanted)) => {
-                    self.resolve(disk, id, &range, &live, &wanted).await?;
+                    self.resolve_differences(disk, id, &range, &live, &wanted)
+                        .await?;
                 }
                 _ => {
                     return Err(RpcError::internal(
@@ -245,7 +248,7 @@ impl RangeComparer {
 
     /// Reports the pieces of `wanted` that the disk lacks, and reconciles the live pieces that are not in
     /// `wanted`.
-    async fn resolve(
+    async fn resolve_differences(
         &self,
         disk: &DiskStore,
         id: DiskId,
@@ -317,7 +320,7 @@ async fn fingerprint_range(
     let scanning = move || {
         let before = store.feed_position();
         let live = store
-            .live_between(range.pool, (range.low, range.high), slot)
+            .committed_chunks_in_range(range.pool, (range.low, range.high), slot)
             .map_err(RpcError::internal)?;
         // If the feed advanced during the scan, the result mixes old and new state.
         let Some(feed) = before.filter(|_| before == store.feed_position()) else {
@@ -344,7 +347,7 @@ async fn fingerprint_range(
 
 /// Returns the placement groups in which `disk` has a clean (not dirty) slot, each with its replica set
 /// version.
-fn groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, GroupSlot)> {
+fn clean_groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, GroupSlot)> {
     topology.pools.iter().flat_map(move |(&pool, table)| {
         let bits = table.pool.pg_bits;
         table
@@ -362,7 +365,7 @@ fn groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, Gr
 /// Returns the disk's next placement group after `after`, wrapping around at the end.
 fn next_group(topology: &Topology, disk: DiskId, after: Option<&Range>) -> Option<GroupSlot> {
     let mut first = None;
-    for (_, group) in groups_of(topology, disk) {
+    for (_, group) in clean_groups_of(topology, disk) {
         if after.is_none_or(|a| (group.0.pool, group.0.low) > (a.pool, a.low)) {
             return Some(group);
         }

@@ -26,15 +26,15 @@ use crate::foreground::ForegroundLoad;
 use crate::metrics::ScrubMetrics;
 
 /// Number of pieces scrubbed between saves of the cursor.
-const PAGE: usize = 256;
+const PIECES_PER_PAGE: usize = 256;
 /// Maximum pause between two pieces, and before retrying after an error.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// Minimum age of an overdue pass. A pass is overdue once it has taken both this long and twice its target
 /// duration.
 const MIN_OVERDUE_AGE: Duration = Duration::from_secs(86_400);
 /// Minimum duration of a pass, so that scrubbing an empty disk does not busy-loop.
-const SHORTEST_PASS: Duration = Duration::from_secs(1);
-const VERSION: u32 = 1;
+const MIN_PASS_DURATION: Duration = Duration::from_secs(1);
+const CURSOR_FORMAT_VERSION: u32 = 1;
 
 /// Background service that scrubs all disks of the node.
 pub(crate) struct Scrubber {
@@ -89,29 +89,32 @@ impl Scrubber {
                 }
                 Some(false) => {
                     let age = Duration::from_millis(now_ms().saturating_sub(cursor.begun_ms));
-                    let left = self.pass_duration.max(SHORTEST_PASS).saturating_sub(age);
+                    let left = self
+                        .pass_duration
+                        .max(MIN_PASS_DURATION)
+                        .saturating_sub(age);
                     tracing::debug!(name: "a_scrub_has_ended", disk = %disk.name, "finished a scrub pass");
                     self.metrics.passes.inc();
                     cursor = ScrubCursor {
-                        version: VERSION,
+                        version: CURSOR_FORMAT_VERSION,
                         begun_ms: now_ms() + left.as_millis() as u64,
                         after: None,
                     };
                     save(&path, &cursor);
                     left
                 }
-                None => LONGEST_PAUSE.min(self.pass_duration).max(SHORTEST_PASS),
+                None => LONGEST_PAUSE.min(self.pass_duration).max(MIN_PASS_DURATION),
             };
 
             disk.scrub_late_ms
-                .store(self.late_ms(cursor.begun_ms), Ordering::Relaxed);
+                .store(self.pass_overdue_ms(cursor.begun_ms), Ordering::Relaxed);
             tracing::trace!(took = ?begun.elapsed(), "scrubbed a page of pieces");
             shutdown.or(tokio::time::sleep(wait)).await;
         }
     }
 
     /// Returns the milliseconds by which a pass that started at `begun_ms` is overdue.
-    fn late_ms(&self, begun_ms: u64) -> u64 {
+    fn pass_overdue_ms(&self, begun_ms: u64) -> u64 {
         let allowed_ms = (2 * self.pass_duration).max(MIN_OVERDUE_AGE).as_millis() as u64;
         now_ms().saturating_sub(begun_ms).saturating_sub(allowed_ms)
     }
@@ -129,7 +132,7 @@ impl Scrubber {
             pool: PoolId(pool),
             chunk,
         });
-        let keys = disk.pieces(after.as_ref(), PAGE).ok()?;
+        let keys = disk.pieces(after.as_ref(), PIECES_PER_PAGE).ok()?;
 
         // Spread the pieces evenly over the target duration of the pass.
         let all = disk.usage().pieces.max(1);
@@ -138,7 +141,7 @@ impl Scrubber {
             let store = disk.clone();
             let key = *key;
             let begun = Instant::now();
-            let outcome = wmall_tasks::blocking(move || store.verify_cold(&key)).await;
+            let outcome = wmall_tasks::blocking(move || store.verify_uncached(&key)).await;
             match outcome {
                 Ok(Ok(Verification::Bad(at))) => {
                     tracing::error!(
@@ -172,7 +175,7 @@ impl Scrubber {
             }
         }
 
-        Some(keys.len() == PAGE)
+        Some(keys.len() == PIECES_PER_PAGE)
     }
 }
 
@@ -186,11 +189,11 @@ fn load(path: &Path) -> ScrubCursor {
         .ok()
         .and_then(|bytes| serde_json::from_slice::<ScrubCursor>(&bytes).ok());
     let fresh = ScrubCursor {
-        version: VERSION,
+        version: CURSOR_FORMAT_VERSION,
         begun_ms: now_ms(),
         after: None,
     };
-    read.filter(|cursor| cursor.version == VERSION)
+    read.filter(|cursor| cursor.version == CURSOR_FORMAT_VERSION)
         .unwrap_or(fresh)
 }
 
@@ -217,7 +220,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = cursor_path(directory.path());
         let cursor = ScrubCursor {
-            version: VERSION,
+            version: CURSOR_FORMAT_VERSION,
             begun_ms: 77,
             after: Some((3, ChunkId::of(b"x"))),
         };

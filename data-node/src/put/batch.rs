@@ -19,12 +19,12 @@ use wmall_transport::progress::{self, Progress};
 use wmall_transport::{Body, Endpoint, Holder, Target};
 
 use super::{
-    PutHandler, RECEIVE_TIMEOUT, check_form, check_sender, conclude, encode_shards,
-    expected_digest, hash_mismatch, header_of, is_encoded_here, memory_needed, placement,
-    read_body, receipts_wanted, write,
+    PutHandler, RECEIVE_TIMEOUT, check_chunk_or_shard, check_length_and_relays, encode_shards,
+    expected_digest, fail_on_local_error, hash_mismatch, header_of, is_encoded_here, memory_needed,
+    read_body, receipts_wanted, replica_set_and_scheme, store_or_reuse_piece,
 };
 use crate::disk::{DiskStore, NewPiece, ShardSignature};
-use crate::relay::{RELAY_TIMEOUT, local_timeout};
+use crate::relay::{RELAY_TIMEOUT, local_write_timeout_error};
 use crate::topology_cache::TopologyView;
 
 /// Identifies a piece of the batch: the index of its chunk, and its slot.
@@ -60,11 +60,11 @@ impl PutHandler {
         check_limit("items", requests.len(), MAX_DATA_ITEMS)?;
         let total = requests.iter().map(|request| request.length as usize).sum();
         check_limit("bytes", total, MAX_DATA_BYTES)?;
-        self.map.check_level(holder.role)?;
+        self.map.check_capacity_level(holder.role)?;
 
         // If the newer map cannot be fetched, only the chunks that need it fail.
         let known = self
-            .map_for(&requests)
+            .cluster_map_for(&requests)
             .await
             .unwrap_or_else(|_| self.map.get());
 
@@ -75,12 +75,12 @@ impl PutHandler {
         };
         let needs = requests
             .iter()
-            .map(|request| match placement(&known, request) {
+            .map(|request| match replica_set_and_scheme(&known, request) {
                 Ok((_, scheme)) => memory_needed(request, scheme),
                 Err(_) => request.length.into(),
             });
         let memory = needs.sum();
-        let reservation = budget.begin(holder, memory).await?;
+        let reservation = budget.admit_put(holder, memory).await?;
 
         let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the batch");
         let receiving = progress::timeout(
@@ -107,8 +107,11 @@ impl PutHandler {
         for (target, pieces) in plan.relays.into_values() {
             let endpoint = self.endpoint.clone();
             let reservation = reservation.clone();
-            let relaying =
-                async move { reservation.track(relay(&endpoint, &target, pieces)).await };
+            let relaying = async move {
+                reservation
+                    .track_relay(relay(&endpoint, &target, pieces))
+                    .await
+            };
             running.spawn_boxed(progress::inherit(relayed.track(relaying)).in_current_span());
         }
 
@@ -118,7 +121,7 @@ impl PutHandler {
                 let _reservation = reservation;
                 let ids: Vec<PieceId> = pieces.iter().map(|(id, _)| *id).collect();
                 let written = tokio::time::timeout(RELAY_TIMEOUT, write_all(&disk, pieces)).await;
-                written.unwrap_or_else(|_| all_failed(ids, &local_timeout()))
+                written.unwrap_or_else(|_| all_failed(ids, &local_write_timeout_error()))
             };
             running.spawn_boxed(
                 writing
@@ -130,7 +133,7 @@ impl PutHandler {
         collect_receipts(running, &mut items, &relayed, grace).await;
         Ok(items
             .into_iter()
-            .map(|item| item.and_then(|item| conclude(item.own_slot, item.outcome)))
+            .map(|item| item.and_then(|item| fail_on_local_error(item.own_slot, item.outcome)))
             .collect())
     }
 
@@ -144,11 +147,11 @@ impl PutHandler {
         request: &PutRequest,
         bytes: Bytes,
     ) -> Result<ChunkProgress, RpcError> {
-        check_sender(from, request)?;
+        check_length_and_relays(from, request)?;
         check_limit("bytes per chunk", bytes.len(), MAX_PIECE_BYTES)?;
-        let (row, scheme) = placement(known, request)?;
-        check_form(from, request, scheme)?;
-        let disk = self.admit(row, request)?;
+        let (row, scheme) = replica_set_and_scheme(known, request)?;
+        check_chunk_or_shard(from, request, scheme)?;
+        let disk = self.writable_disk_for(row, request)?;
         if ChunkId::of(&bytes).0 != expected_digest(request) {
             return Err(hash_mismatch());
         }
@@ -242,7 +245,12 @@ async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> PieceResu
                 crc,
                 cold,
             },
-        )| async move { (id, write(disk, header, (parts, crc), cold, false).await) },
+        )| async move {
+            (
+                id,
+                store_or_reuse_piece(disk, header, (parts, crc), cold, false).await,
+            )
+        },
     );
 
     let (appended, stamped) = join(appending, join_all(stamping)).await;

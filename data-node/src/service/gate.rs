@@ -13,7 +13,7 @@ use super::{Service, acquire_permit};
 impl Service {
     /// Checks that the caller has a valid grant for each chunk of the request, if grants are
     /// enforced for its role.
-    pub(super) async fn admit(
+    pub(super) async fn check_read_grants(
         &self,
         caller: &Holder,
         request: &DataRequest,
@@ -29,7 +29,9 @@ impl Service {
             DataRequest::CheckPiece(check) => vec![check.chunk],
             DataRequest::Attest(attest) => vec![attest.chunk],
             DataRequest::ClaimPiece(claim) => {
-                return self.admit_claim(caller, claim, proofs.possession).await;
+                return self
+                    .check_proof_of_possession(caller, claim, proofs.possession)
+                    .await;
             }
             // A put needs no read grant, because its sender already has the bytes. `Challenge` and
             // `ListPieces` need none, because users' roles may not call them at all.
@@ -69,7 +71,7 @@ impl Service {
 
     /// Checks that the caller has the claimed piece's bytes, if grants are enforced. Otherwise the
     /// caller could use the receipt to commit the chunk into its own file, and then read it.
-    async fn admit_claim(
+    async fn check_proof_of_possession(
         &self,
         caller: &Holder,
         claim: &PutRequest,
@@ -79,7 +81,7 @@ impl Service {
             return Ok(());
         }
 
-        let found = self.find(
+        let found = self.find_piece(
             &PoolChunk {
                 pool: claim.pool,
                 chunk: claim.chunk,

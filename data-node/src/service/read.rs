@@ -15,12 +15,12 @@ use wmall_transport::{Answers, Holder, Replier, Reservation};
 
 use super::{Service, acquire_permit};
 use crate::disk::{DiskStore, PieceLocation, out_of_resources};
-use crate::read_buffers::CACHED_PART;
+use crate::read_buffers::CACHED_READ_BYTES;
 
 /// Bytes per disk read when streaming a piece.
-const READ_PART: usize = 1 << 20;
+const DISK_READ_BYTES: usize = 1 << 20;
 /// Number of pieces of one batch that are read concurrently.
-const BATCH_READS: usize = 4;
+const CONCURRENT_READS_PER_BATCH: usize = 4;
 
 /// The stored piece that a request asks for, and the byte range to send.
 struct PieceRange {
@@ -45,9 +45,9 @@ impl Service {
         };
         self.withhold_if_injected(&key)?;
 
-        let found = self.find(&key, request.disk, request.slot)?;
+        let found = self.find_piece(&key, request.disk, request.slot)?;
         let missing = || {
-            self.report_if_ours(&holder.name, key, request.disk, request.slot);
+            self.report_missing_if_assigned_here(&holder.name, key, request.disk, request.slot);
             RpcError::not_found(format!("piece of chunk {} on this node", request.chunk))
         };
         let (disk, located) = found.ok_or_else(missing)?;
@@ -135,7 +135,8 @@ impl Service {
                     .map(|(bytes, _)| bytes)
             }
         });
-        let pieces: Vec<Result<Bytes, RpcError>> = reads.buffered(BATCH_READS).collect().await;
+        let pieces: Vec<Result<Bytes, RpcError>> =
+            reads.buffered(CONCURRENT_READS_PER_BATCH).collect().await;
 
         let length =
             |piece: &Result<Bytes, RpcError>| piece.clone().map(|bytes| bytes.len() as u32);
@@ -201,12 +202,12 @@ impl Service {
         }
 
         let room = answers
-            .room(READ_PART.min((found.end - at) as usize))
+            .room(DISK_READ_BYTES.min((found.end - at) as usize))
             .await?;
         self.read_bytes(holder, found, at, room).await.map(Some)
     }
 
-    /// Reads from offset `at`: at least [`CACHED_PART`] bytes, or the rest of the range. `room` is the memory
+    /// Reads from offset `at`: at least [`CACHED_READ_BYTES`] bytes, or the rest of the range. `room` is the memory
     /// reservation for them. The read permit is held only during the read, however slowly the caller consumes
     /// the data. An unreadable piece is reported as corrupt.
     async fn read_bytes<R: Send + 'static>(
@@ -223,7 +224,8 @@ impl Service {
             end,
             ..
         } = found;
-        let [cached, length] = [CACHED_PART, READ_PART].map(|part| part.min((end - at) as usize));
+        let [cached, length] =
+            [CACHED_READ_BYTES, DISK_READ_BYTES].map(|part| part.min((end - at) as usize));
 
         // A page cache read needs a permit too, because a miss triggers kernel readahead.
         let permit = acquire_permit(&self.limits.reads, holder).await?;
@@ -267,7 +269,7 @@ impl Service {
                 %error, disk = %disk.name, chunk = %key.chunk,
                 "cannot read a piece"
             );
-            self.report(disk.clone(), key, None);
+            self.report_bad_piece(disk.clone(), key, None);
             failed(error.to_string())
         })
     }

@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 
 /// Size of a block header, in bytes.
-const HEADER: usize = 80;
+const HEADER_BYTES: usize = 80;
 
 /// Writes about `size` bytes of consecutive blocks, each prefixed with a magic number and its length. Returns
 /// the number of bytes written.
@@ -32,7 +32,7 @@ fn block(seed: u64, number: u64, room: usize) -> Vec<u8> {
     let mut body = Vec::with_capacity(room + 512);
     body.extend_from_slice(&1u32.to_le_bytes());
     body.extend_from_slice(blake3::hash(&number.to_le_bytes()).as_bytes());
-    body.resize(HEADER, 0);
+    body.resize(HEADER_BYTES, 0);
 
     while body.len() + 8 < room {
         // A transaction mixes constant bytes (version, script prefix) with random ones (hash, signature).

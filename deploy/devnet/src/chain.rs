@@ -16,21 +16,23 @@ use wmall_proto::identity::User;
 use wmall_proto::{MetadataAddress, NodeName};
 use wmall_runtime::ops::OpsConfig;
 
-use crate::error::{DevnetError, at, failed};
+use crate::error::{DevnetError, failed, io_error_at};
 use crate::founding::{make_buckets, write_validator};
-use crate::layout::{Layout, NodeKind, NodePlan, write};
+use crate::layout::{Layout, NodeKind, NodePlan, write_config_file};
 use crate::settings::Settings;
 use crate::state::NodeEntry;
 
 /// Polling interval while waiting for validators to start.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Initial balance of the operator account, in units of the first asset.
 const OPERATOR_BALANCE: u64 = 1_000_000_000;
 
 /// Removes the files of the channels that these nodes run. Channels that the user created are kept.
 pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &'a NodeName>) {
     for name in nodes.filter_map(|node| node.as_str().strip_suffix("-validator-1")) {
-        let genesis = layout.root().join(DevnetChain(Some(name.into())).genesis());
+        let genesis = layout
+            .root()
+            .join(DevnetChain(Some(name.into())).genesis_path());
         remove_caches(&genesis);
         let _ = std::fs::remove_dir_all(genesis);
         let _ = std::fs::remove_file(layout.channel(name));
@@ -75,14 +77,14 @@ impl DevnetChain {
     }
 
     /// Returns the path of this chain's genesis, relative to the devnet's root.
-    fn genesis(&self) -> String {
+    fn genesis_path(&self) -> String {
         self.0
             .as_ref()
             .map_or("genesis".into(), |name| format!("channels/{name}-genesis"))
     }
 
     /// Returns the path of this chain's client configuration.
-    pub(crate) fn client(&self, layout: &Layout) -> std::path::PathBuf {
+    pub(crate) fn client_config_path(&self, layout: &Layout) -> std::path::PathBuf {
         self.0
             .as_ref()
             .map_or(layout.client(), |name| layout.channel(name))
@@ -116,7 +118,7 @@ impl DevnetChain {
         });
         (!validators.is_empty()).then(|| ChainConfig {
             validators,
-            genesis: format!("{root}{}", self.genesis()).into(),
+            genesis: format!("{root}{}", self.genesis_path()).into(),
             access,
         })
     }
@@ -140,7 +142,7 @@ pub(crate) fn write_chain(
     };
 
     let accounts = layout.key("operator").with_file_name("");
-    fs::create_dir_all(&accounts).map_err(at(&accounts))?;
+    fs::create_dir_all(&accounts).map_err(io_error_at(&accounts))?;
     let key = KeyFile::generate().map_err(failed)?;
     key.save(&layout.key("operator")).map_err(failed)?;
 
@@ -152,7 +154,7 @@ pub(crate) fn write_chain(
                 chain: chain.config(layout, nodes, "../", "operator"),
                 ..client
             };
-            write(&chain.client(layout), client.to_text())?;
+            write_config_file(&chain.client_config_path(layout), client.to_text())?;
         }
     }
 
@@ -169,7 +171,7 @@ fn write_validators(
     metadata: &[MetadataAddress],
 ) -> Result<(), DevnetError> {
     let account = Hex::from(key.account());
-    let files = GenesisFiles::new(&layout.root().join(devnet_chain.genesis()));
+    let files = GenesisFiles::new(&layout.root().join(devnet_chain.genesis_path()));
     let points = AssetEntry {
         name: "points".into(),
         decimals: 2,
@@ -210,7 +212,7 @@ fn write_validators(
         ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
     };
 
-    let mut sections = crate::merchants::sections(settings);
+    let mut sections = crate::merchants::genesis_sections(settings);
     if settings.equity {
         crate::equity::add_parameters(&mut sections);
     }
@@ -229,15 +231,15 @@ fn write_validators(
     for (node, rpc) in devnet_chain.validators(nodes) {
         let path = layout.config(&node.name, &node.kind);
         let directory = layout.node(&node.name);
-        fs::create_dir_all(&directory).map_err(at(&directory))?;
+        fs::create_dir_all(&directory).map_err(io_error_at(&directory))?;
         let store = directory.join("store.toml");
-        write(
+        write_config_file(
             &store,
             ClientConfig::new("identity".into(), metadata.to_vec()).to_text(),
         )?;
 
         let config = RawConfig {
-            genesis: format!("../../{}", devnet_chain.genesis()).into(),
+            genesis: format!("../../{}", devnet_chain.genesis_path()).into(),
             archive: (segment_blocks > 0).then(|| "store.toml".into()),
             rpc: Some(RpcConfig {
                 listen: rpc,
@@ -265,7 +267,7 @@ pub(crate) async fn make_archive(
     nodes: &[NodeEntry],
 ) -> Result<(), DevnetError> {
     for chain in DevnetChain::all(settings) {
-        let id = GenesisFiles::new(&layout.root().join(chain.genesis()))
+        let id = GenesisFiles::new(&layout.root().join(chain.genesis_path()))
             .load()
             .map_err(failed)?
             .id();
@@ -291,7 +293,7 @@ pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Resul
     let Some(chain) = &config.chain else {
         return Ok(());
     };
-    let client = ChainClient::new(chain, POLL).map_err(|e| e.to_string())?;
+    let client = ChainClient::new(chain, POLL_INTERVAL).map_err(|e| e.to_string())?;
 
     loop {
         let all = client.statuses().await;
@@ -309,14 +311,18 @@ pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Resul
                 all.len()
             ));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Deletes a validator's data directory and reinitializes it, keeping the key.
-pub(crate) fn wipe(layout: &Layout, name: &NodeName, config: &Path) -> Result<(), DevnetError> {
+pub(crate) fn wipe_validator(
+    layout: &Layout,
+    name: &NodeName,
+    config: &Path,
+) -> Result<(), DevnetError> {
     let data = layout.node(name).join("data");
-    fs::remove_dir_all(&data).map_err(at(&data))?;
+    fs::remove_dir_all(&data).map_err(io_error_at(&data))?;
     let config = Config::load(config).map_err(failed)?;
     init(&config, InitOptions::default())
         .map(|_| ())

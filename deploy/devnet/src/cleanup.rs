@@ -3,31 +3,37 @@
 use std::fs;
 use std::path::Path;
 
-use crate::error::{DevnetError, at};
+use crate::error::{DevnetError, io_error_at};
 use crate::layout::{Layout, require_unused};
 use crate::state::State;
 
-const ACCOUNTS: &str = "accounts";
-/// Lists the files in [`ACCOUNTS`] that the devnet created.
-const OWN_ACCOUNTS: &str = ".devnet-accounts";
+const ACCOUNTS_DIRECTORY: &str = "accounts";
+/// Lists the files in [`ACCOUNTS_DIRECTORY`] that the devnet created.
+const GENERATED_ACCOUNTS_LIST: &str = ".devnet-accounts";
 
 /// Fails if a new devnet in `root` could overwrite existing keys, tokens or a genesis.
-pub(crate) fn check_new(root: &Path) -> Result<(), DevnetError> {
+pub(crate) fn check_nothing_to_overwrite(root: &Path) -> Result<(), DevnetError> {
     require_unused(
-        [ACCOUNTS, "genesis", "rpc/tokens", crate::gateway::ENV_FILE].map(|name| root.join(name)),
+        [
+            ACCOUNTS_DIRECTORY,
+            "genesis",
+            "rpc/tokens",
+            crate::gateway::ENV_FILE,
+        ]
+        .map(|name| root.join(name)),
     )
 }
 
 /// Records the account files that exist now as the devnet's own, which `down` may delete.
 pub(crate) fn record_accounts(root: &Path) -> Result<(), DevnetError> {
-    let entries = fs::read_dir(root.join(ACCOUNTS))
+    let entries = fs::read_dir(root.join(ACCOUNTS_DIRECTORY))
         .into_iter()
         .flatten()
         .flatten();
     let names: String = entries
         .map(|entry| format!("{}\n", entry.file_name().display()))
         .collect();
-    fs::write(root.join(OWN_ACCOUNTS), names).map_err(at(root))
+    fs::write(root.join(GENERATED_ACCOUNTS_LIST), names).map_err(io_error_at(root))
 }
 
 /// Removes the devnet's files. Nodes and account keys that the user added stay.
@@ -38,9 +44,13 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
     crate::chain::remove_channels(layout, nodes.clone());
 
     let mut own = Vec::from_iter(nodes.map(|name| layout.node(name)).chain([layout.client()]));
-    match fs::read_to_string(root.join(OWN_ACCOUNTS)) {
-        Ok(names) => own.extend(names.lines().map(|name| root.join(ACCOUNTS).join(name))),
-        Err(_) => own.push(root.join(ACCOUNTS)),
+    match fs::read_to_string(root.join(GENERATED_ACCOUNTS_LIST)) {
+        Ok(names) => own.extend(
+            names
+                .lines()
+                .map(|name| root.join(ACCOUNTS_DIRECTORY).join(name)),
+        ),
+        Err(_) => own.push(root.join(ACCOUNTS_DIRECTORY)),
     }
     if layout.is_production() {
         own.extend(["rpc", "parties"].map(|name| root.join(name)));
@@ -50,7 +60,7 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
         crate::prometheus::DIRECTORY,
         crate::gateway::ENV_FILE,
         crate::explorer::URL_FILE,
-        OWN_ACCOUNTS,
+        GENERATED_ACCOUNTS_LIST,
     ];
     own.extend(
         ["logs", "ca", "identities", "genesis"]
@@ -65,10 +75,10 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
         } else {
             fs::remove_file(path)
         }
-        .map_err(at(path))?;
+        .map_err(io_error_at(path))?;
     }
 
-    for emptied in ["nodes", ACCOUNTS] {
+    for emptied in ["nodes", ACCOUNTS_DIRECTORY] {
         let _ = fs::remove_dir(root.join(emptied));
     }
     Ok(())

@@ -13,11 +13,11 @@ use wmall_client::{Client, ClientConfig};
 use wmall_proto::{PoolName, Scheme};
 
 use crate::chain::{DevnetChain, make_archive, wait_until_active};
-use crate::error::{DevnetError, at};
-use crate::files::{rejoin_config, write_cluster};
+use crate::error::{DevnetError, io_error_at};
+use crate::files::{write_cluster, write_rejoin_config};
 use crate::layout::{Layout, NodeKind, NodePlan};
 use crate::plan::{UpOptions, plan};
-use crate::process::{LaunchSpec, is_running, signal, wait_gone};
+use crate::process::{LaunchSpec, is_running, signal, wait_for_exit};
 use crate::prometheus;
 use crate::ready::wait_for_nodes;
 use crate::settings::Settings;
@@ -26,7 +26,7 @@ use crate::state::{NodeEntry, State, StateLock};
 /// Timeout for a cluster or a node to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval while waiting for a node to start.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a node gets to stop before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -88,15 +88,15 @@ impl Devnet {
     ) -> Result<Self, DevnetError> {
         let plans = plan(options, is_production)?;
 
-        fs::create_dir_all(directory).map_err(at(directory))?;
+        fs::create_dir_all(directory).map_err(io_error_at(directory))?;
         let lock = StateLock::take(directory)?;
         if lock.exists() {
             return Err(DevnetError::Exists(directory.display().to_string()));
         }
-        crate::cleanup::check_new(directory)?;
+        crate::cleanup::check_nothing_to_overwrite(directory)?;
 
         if is_production {
-            crate::production::prepare(directory, &plans)?;
+            crate::production::write_rpc_credentials(directory, &plans)?;
         }
         let layout = write_cluster(directory, &plans, &options.settings)?;
         if is_production {
@@ -149,7 +149,7 @@ impl Devnet {
     /// Opens the existing devnet in `folder`.
     pub fn open(folder: &Path, binary: &Path) -> Result<Self, DevnetError> {
         let state = State::read(folder)?;
-        let folder = folder.canonicalize().map_err(at(folder))?;
+        let folder = folder.canonicalize().map_err(io_error_at(folder))?;
         let layout = Layout::new(&folder);
         Ok(Self {
             layout,
@@ -184,7 +184,7 @@ impl Devnet {
         self.state.nodes.iter().map(view).collect()
     }
 
-    fn find(&self, name: &str) -> Result<usize, DevnetError> {
+    fn node_index(&self, name: &str) -> Result<usize, DevnetError> {
         self.state
             .nodes
             .iter()
@@ -211,13 +211,13 @@ impl Devnet {
     fn terminate(&mut self, name: &str, with: Signal) -> Result<(), DevnetError> {
         // Reload the state: another command may have restarted the node.
         self.state = State::read(self.layout.root())?;
-        let node = self.state.nodes[self.find(name)?].clone();
+        let node = self.state.nodes[self.node_index(name)?].clone();
         let config = self.layout.config(&node.name, &node.kind);
 
         signal(node.pid, &config, with);
-        if !wait_gone(node.pid, &config, STOP_TIMEOUT) {
+        if !wait_for_exit(node.pid, &config, STOP_TIMEOUT) {
             signal(node.pid, &config, Signal::KILL);
-            wait_gone(node.pid, &config, STOP_TIMEOUT);
+            wait_for_exit(node.pid, &config, STOP_TIMEOUT);
         }
 
         self.reap();
@@ -232,7 +232,7 @@ impl Devnet {
         // Another command may be starting the same node or stopping the devnet.
         let lock = StateLock::take(self.layout.root())?;
         self.state = lock.read()?;
-        let i = self.find(name)?;
+        let i = self.node_index(name)?;
         let node = self.state.nodes[i].clone();
         let config = self.layout.config(&node.name, &node.kind);
         if is_running(node.pid, &config) {
@@ -243,14 +243,14 @@ impl Devnet {
             // Release the lock: rejoining needs the cluster, which may be waiting for a node that another
             // command is starting.
             drop(lock);
-            return self.rejoin(i).await;
+            return self.rejoin_metadata_node(i).await;
         }
 
         if wipe && matches!(node.kind, NodeKind::Validator { .. }) {
-            crate::chain::wipe(&self.layout, &node.name, &config)?;
+            crate::chain::wipe_validator(&self.layout, &node.name, &config)?;
         } else if wipe && matches!(node.kind, NodeKind::DataNode { .. }) {
             let disk = self.layout.node(&node.name).join("disk-1");
-            fs::remove_dir_all(&disk).map_err(at(&disk))?;
+            fs::remove_dir_all(&disk).map_err(io_error_at(&disk))?;
             let loaded = wmall_data_node::Config::load(&config);
             let loaded = loaded.map_err(|e| DevnetError::Node(e.to_string()))?;
             wmall_data_node::init(&loaded, true).map_err(|e| DevnetError::Node(e.to_string()))?;
@@ -263,7 +263,7 @@ impl Devnet {
 
     /// Wipes a metadata node and adds it back as a new member. A node that has lost its Raft state must not
     /// reuse its id, so the old member is removed first.
-    async fn rejoin(&mut self, i: usize) -> Result<(), DevnetError> {
+    async fn rejoin_metadata_node(&mut self, i: usize) -> Result<(), DevnetError> {
         let node = self.state.nodes[i].clone();
         let store = self.connect().await?;
         let members = store.status().await?.members;
@@ -291,10 +291,10 @@ impl Devnet {
             join,
             dashboard,
         };
-        rejoin_config(&self.layout, &node.name, &kind)?;
+        write_rejoin_config(&self.layout, &node.name, &kind)?;
 
         let data = self.layout.node(&node.name).join("data");
-        fs::remove_dir_all(&data).map_err(at(&data))?;
+        fs::remove_dir_all(&data).map_err(io_error_at(&data))?;
         self.state.nodes[i].kind = kind.clone();
         let plan = NodePlan {
             name: node.name.clone(),
@@ -320,7 +320,7 @@ impl Devnet {
         let node = self.state.nodes[i].clone();
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
-            if TcpStream::connect_timeout(&node.ops, POLL).is_ok() {
+            if TcpStream::connect_timeout(&node.ops, POLL_INTERVAL).is_ok() {
                 return Ok(());
             }
 
@@ -332,7 +332,7 @@ impl Devnet {
             } else if Instant::now() >= deadline {
                 format!("{} did not start in time", node.name)
             } else {
-                std::thread::sleep(POLL);
+                std::thread::sleep(POLL_INTERVAL);
                 continue;
             };
             return Err(self.not_ready(what));
@@ -345,7 +345,7 @@ impl Devnet {
         let lock = StateLock::take(&root)?;
         self.state = lock.read()?;
 
-        self.stop_known();
+        self.stop_known_nodes();
         lock.remove_state()?;
         crate::cleanup::remove_files(&self.layout, &self.state)?;
         lock.remove();
@@ -362,12 +362,12 @@ impl Devnet {
         if let Ok(now) = State::read(self.layout.root()) {
             self.state = now;
         }
-        self.stop_known();
+        self.stop_known_nodes();
         drop(lock);
     }
 
     /// Stops the nodes in this handle's copy of the state, without reloading the state file.
-    fn stop_known(&mut self) {
+    fn stop_known_nodes(&mut self) {
         let nodes = self.state.nodes.clone();
         for node in &nodes {
             signal(
@@ -378,9 +378,9 @@ impl Devnet {
         }
         for node in &nodes {
             let config = self.layout.config(&node.name, &node.kind);
-            if !wait_gone(node.pid, &config, STOP_TIMEOUT) {
+            if !wait_for_exit(node.pid, &config, STOP_TIMEOUT) {
                 signal(node.pid, &config, Signal::KILL);
-                wait_gone(node.pid, &config, STOP_TIMEOUT);
+                wait_for_exit(node.pid, &config, STOP_TIMEOUT);
             }
         }
         self.reap();
@@ -400,7 +400,7 @@ impl Devnet {
             binary: &self.binary,
             command: node.kind.command(),
             config: self.layout.config(&node.name, &node.kind),
-            options: crate::explorer::options(&self.layout, &node),
+            options: crate::explorer::command_line_options(&self.layout, &node),
             log: self.layout.log(&node.name),
             tied: !self.detach,
         };
@@ -445,7 +445,7 @@ impl Devnet {
 
         make_pools(&store, options).await?;
         if self.layout.is_production() {
-            crate::production::admit_parties(&store).await?;
+            crate::production::grant_parties_store_access(&store).await?;
         }
         if options.validators > 0 && options.settings.segment_blocks > 0 {
             make_archive(&store, &self.layout, &options.settings, &self.state.nodes).await?;
@@ -468,7 +468,7 @@ impl Devnet {
         store.close().await;
 
         for chain in DevnetChain::all(&options.settings) {
-            wait_until_active(&chain.client(&self.layout), deadline)
+            wait_until_active(&chain.client_config_path(&self.layout), deadline)
                 .await
                 .map_err(|what| self.not_ready(what))?;
         }

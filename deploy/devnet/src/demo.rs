@@ -14,7 +14,7 @@ use crate::blocks;
 use crate::cluster::Devnet;
 use crate::demo_chain;
 pub use crate::demo_chain::Say;
-use crate::error::{DevnetError, at};
+use crate::error::{DevnetError, io_error_at};
 use crate::layout::NodeKind;
 use crate::plan::UpOptions;
 
@@ -44,9 +44,9 @@ pub async fn run(
 ) -> Result<(), DevnetError> {
     let started = Instant::now();
     let is_own = crate::layout::require_unused([folder.into()]).is_ok();
-    fs::create_dir_all(folder).map_err(at(folder))?;
+    fs::create_dir_all(folder).map_err(io_error_at(folder))?;
     let files = if files.is_empty() {
-        generate(folder)?
+        generate_sample_files(folder)?
     } else {
         files.to_vec()
     };
@@ -94,14 +94,14 @@ pub async fn run(
     Ok(())
 }
 
-fn generate(directory: &Path) -> Result<Vec<PathBuf>, DevnetError> {
+fn generate_sample_files(directory: &Path) -> Result<Vec<PathBuf>, DevnetError> {
     let mut paths = Vec::new();
     for (seed, size) in SAMPLE_FILES {
         let path = directory.join(format!("generated-{seed}.blk"));
-        let file = fs::File::create(&path).map_err(at(&path))?;
+        let file = fs::File::create(&path).map_err(io_error_at(&path))?;
         let mut out = std::io::BufWriter::new(file);
-        blocks::write_file(&mut out, seed, size).map_err(at(&path))?;
-        std::io::Write::flush(&mut out).map_err(at(&path))?;
+        blocks::write_file(&mut out, seed, size).map_err(io_error_at(&path))?;
+        std::io::Write::flush(&mut out).map_err(io_error_at(&path))?;
         paths.push(path);
     }
     Ok(paths)
@@ -135,7 +135,7 @@ async fn run_steps(
     );
     show_placement(&store, &stored, say).await?;
 
-    let victim = first_primary(&store, &stored).await?;
+    let victim = pick_node_to_kill(&store, &stored).await?;
     say(&format!(
         "4. Killing {victim} with SIGKILL to simulate a crash."
     ));
@@ -150,11 +150,11 @@ async fn run_steps(
         "6. Verifying a Merkle proof that a chunk belongs to a file, using only the file's content ID \
          (CID):",
     );
-    prove(&store, &stored, say).await?;
+    show_chunk_proof(&store, &stored, say).await?;
 
     say("7. Making the bucket public, and fetching a block by its URL, as geth or curl would:");
     store.set_public(bucket.clone(), true).await?;
-    fetch(devnet, &bucket, &stored, say).await?;
+    fetch_through_gateway(devnet, &bucket, &stored, say).await?;
 
     say("8. Waiting for the cluster to detect the crashed node:");
     let deadline = Instant::now() + Duration::from_secs(15);
@@ -189,7 +189,7 @@ async fn put(
     };
 
     let started = Instant::now();
-    let mut file = File::open(path).await.map_err(at(path))?;
+    let mut file = File::open(path).await.map_err(io_error_at(path))?;
     let summary = store.put(&mut file, &options).await?;
 
     say(&format!(
@@ -228,7 +228,7 @@ async fn show_placement(
 }
 
 /// Picks the node to kill: the first holder of the first chunk of the last file that has chunks.
-async fn first_primary(store: &Client, stored: &[UploadedFile]) -> Result<String, DevnetError> {
+async fn pick_node_to_kill(store: &Client, stored: &[UploadedFile]) -> Result<String, DevnetError> {
     for file in stored.iter().rev() {
         let (manifest, _) = store.manifest(&Source::File(file.id)).await?;
         for chunk in manifest.chunks().iter().take(1) {
@@ -255,7 +255,7 @@ async fn read_back(store: &Client, file: &UploadedFile, say: Say<'_>) -> Result<
         length += part.len();
     }
 
-    let original = fs::read(&file.path).map_err(at(&file.path))?;
+    let original = fs::read(&file.path).map_err(io_error_at(&file.path))?;
     if hasher.finalize() != blake3::hash(&original) {
         return Err(DevnetError::Node(format!(
             "the download of {} differs from the original",
@@ -271,7 +271,11 @@ async fn read_back(store: &Client, file: &UploadedFile, say: Say<'_>) -> Result<
     Ok(())
 }
 
-async fn prove(store: &Client, stored: &[UploadedFile], say: Say<'_>) -> Result<(), DevnetError> {
+async fn show_chunk_proof(
+    store: &Client,
+    stored: &[UploadedFile],
+    say: Say<'_>,
+) -> Result<(), DevnetError> {
     let Some(file) = stored.last() else {
         return Ok(());
     };
@@ -293,7 +297,7 @@ async fn prove(store: &Client, stored: &[UploadedFile], say: Say<'_>) -> Result<
 }
 
 /// Downloads the first file from the gateway over anonymous HTTP.
-async fn fetch(
+async fn fetch_through_gateway(
     devnet: &Devnet,
     bucket: &BucketName,
     stored: &[UploadedFile],
@@ -320,7 +324,7 @@ async fn fetch(
     let hash = hash.map_err(|error| {
         DevnetError::Node(format!("cannot fetch {name} from the gateway: {error}"))
     })?;
-    if hash != blake3::hash(&fs::read(&file.path).map_err(at(&file.path))?) {
+    if hash != blake3::hash(&fs::read(&file.path).map_err(io_error_at(&file.path))?) {
         return Err(DevnetError::Node(format!(
             "the gateway's copy of {name} differs from the original"
         )));

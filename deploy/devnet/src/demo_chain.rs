@@ -21,7 +21,7 @@ pub type Say<'a> = &'a mut dyn FnMut(&str);
 pub(crate) const SEGMENT_BLOCKS: u64 = 20;
 /// Timeout for each step of the demo.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum total size of the files written to the chain, which keeps the demo short.
 const MAX_INGEST_BYTES: u64 = 12 << 20;
 
@@ -49,7 +49,7 @@ async fn wait_for(
                 STEP_TIMEOUT.as_secs()
             )));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -6,10 +6,10 @@ use wmall_chain_runtime::{exchange, points};
 use crate::demo_chain::Say;
 use crate::error::{DevnetError, failed};
 use crate::layout::Layout;
-use crate::merchants::{act, connect_as, key_of};
+use crate::merchants::{connect_as, execute_action, key_of};
 
-const EARNED: u64 = 500;
-const SPENT: u64 = 100;
+const POINTS_EARNED: u64 = 500;
+const POINTS_SPENT: u64 = 100;
 
 pub(crate) async fn run_steps(layout: &Layout, say: Say<'_>) -> Result<(), DevnetError> {
     let customer = crate::production::new_party(layout, "customer", false)?;
@@ -23,13 +23,13 @@ pub(crate) async fn run_steps(layout: &Layout, say: Say<'_>) -> Result<(), Devne
     );
     let change = points::Change::Award {
         customer: points::Customer::Account(customer.account()),
-        units: EARNED,
+        units: POINTS_EARNED,
     };
     let entries = vec![points::Entry {
         reference: "receipt-1".into(),
         change,
     }];
-    act(
+    execute_action(
         &connect_as(layout, "merchant-1")?,
         &shop,
         points::Act::Record {
@@ -39,37 +39,39 @@ pub(crate) async fn run_steps(layout: &Layout, say: Say<'_>) -> Result<(), Devne
         .body(),
     )
     .await?;
-    say(&format!("   the Tea House awarded {EARNED} TEA for a sale"));
+    say(&format!(
+        "   the Tea House awarded {POINTS_EARNED} TEA for a sale"
+    ));
 
     let limit = chain
-        .quote(Some(tea), Some(noodles), EARNED)
+        .quote(Some(tea), Some(noodles), POINTS_EARNED)
         .await
         .map_err(failed)?;
     let convert = exchange::Act::Convert {
         from: tea,
         to: noodles,
-        units: EARNED,
+        units: POINTS_EARNED,
         limit,
         reference: String::new(),
     };
-    act(&chain, &customer, convert.body()).await?;
+    execute_action(&chain, &customer, convert.body()).await?;
     say(&format!(
         "   the customer converted them to {limit} NOODLE, through the stable coin POINT"
     ));
 
-    act(
+    execute_action(
         &chain,
         &customer,
         points::Act::Redeem {
             merchant: noodles,
-            units: SPENT,
+            units: POINTS_SPENT,
             reference: "lunch".into(),
         }
         .body(),
     )
     .await?;
     say(&format!(
-        "   the Noodle Bar took {SPENT} NOODLE for a lunch; both merchants' statements record the trade"
+        "   the Noodle Bar took {POINTS_SPENT} NOODLE for a lunch; both merchants' statements record the trade"
     ));
     Ok(())
 }

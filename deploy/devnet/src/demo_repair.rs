@@ -51,18 +51,18 @@ async fn run_steps(devnet: &mut Devnet, say: Say<'_>) -> Result<(), DevnetError>
         ..PutOptions::default()
     };
     store.put(&mut &content[..], &options).await?;
-    show_when(&store, "half full", |_| true, say).await?;
+    wait_and_show_status(&store, "half full", |_| true, say).await?;
 
     say(
         "15. Killing data-4 for good. Grades fall, backfill copies its chunks, and the fuller disks raise the alarm:",
     );
     devnet.kill("data-4")?;
-    show_when(&store, "node lost", |status| status.chunks.warning > 0, say).await?;
+    wait_and_show_status(&store, "node lost", |status| status.chunks.warning > 0, say).await?;
 
     let is_repaired = |status: &ClusterStatus| {
         status.chunks.stable == status.chunks.total() && status.capacity.level > CapacityLevel::Safe
     };
-    let status = show_when(&store, "backfilled", is_repaired, say).await?;
+    let status = wait_and_show_status(&store, "backfilled", is_repaired, say).await?;
     say(&format!("   {}", status.summary));
 
     store.close().await;
@@ -71,7 +71,7 @@ async fn run_steps(devnet: &mut Devnet, say: Say<'_>) -> Result<(), DevnetError>
 
 /// Waits until the cluster's status satisfies `is_reached`, then prints the chunk grades and the
 /// completeness ratio.
-async fn show_when(
+async fn wait_and_show_status(
     store: &Client,
     state: &str,
     is_reached: impl Fn(&ClusterStatus) -> bool,

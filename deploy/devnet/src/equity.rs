@@ -6,10 +6,10 @@ use wmall_chain_runtime::{Sections, assets};
 
 use crate::error::{DevnetError, failed};
 use crate::layout::Layout;
-use crate::merchants::{act, connect, decide};
+use crate::merchants::{connect, execute_action, execute_council_decision};
 
 /// The module, name and value of each parameter that differs from its default.
-const PARAMETERS: [(&str, &str, u64); 11] = [
+const PARAMETER_OVERRIDES: [(&str, &str, u64); 11] = [
     ("equity", "income_period_s", 20),
     ("rewards", "period_s", 20),
     ("market", "auction_interval_s", 2),
@@ -25,10 +25,10 @@ const PARAMETERS: [(&str, &str, u64); 11] = [
 
 /// The amount of WMALL that the operator transfers to each merchant, out of the allocation for
 /// early financing.
-const STAKE: u64 = 1_000_000 * ONE_WMALL;
+const WMALL_PER_MERCHANT: u64 = 1_000_000 * ONE_WMALL;
 
 pub(crate) fn add_parameters(sections: &mut Sections) {
-    for (module, name, value) in PARAMETERS {
+    for (module, name, value) in PARAMETER_OVERRIDES {
         sections
             .entry(module.into())
             .or_default()
@@ -67,14 +67,18 @@ pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetE
         Act::List,
     ];
     for (lane, decision) in (14..).zip(decisions) {
-        decide(&chain, &operator, decision.body(), lane).await?;
+        execute_council_decision(&chain, &operator, decision.body(), lane).await?;
     }
 
-    let outputs =
-        (1..=merchants).map(|number| Ok((load(&format!("merchant-{number}"))?.account(), STAKE)));
+    let outputs = (1..=merchants).map(|number| {
+        Ok((
+            load(&format!("merchant-{number}"))?.account(),
+            WMALL_PER_MERCHANT,
+        ))
+    });
     let asset = chain.asset_by_symbol("WMALL").await.map_err(failed)?.id;
     let outputs = outputs.collect::<Result<_, DevnetError>>()?;
-    act(
+    execute_action(
         &chain,
         &operator,
         assets::Act::Transfer { asset, outputs }.body(),

@@ -58,7 +58,7 @@ pub enum DevnetError {
 }
 
 /// Returns a closure that adds `path` to an I/O error as context.
-pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> DevnetError {
+pub(crate) fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> DevnetError {
     let what = format!("cannot access {}", path.display());
     move |source| DevnetError::Io { what, source }
 }

@@ -5,15 +5,15 @@ use wmall_proto::lifecycle::{Action, LifecycleRule, RuleFilter, Selection};
 use wmall_proto::pool::BucketRules;
 use wmall_proto::{BucketName, ErrorCode};
 
-use crate::error::{DevnetError, at, failed};
+use crate::error::{DevnetError, failed, io_error_at};
 use crate::layout::{Layout, NodeKind};
 use crate::state::NodeEntry;
 
 pub(crate) const URL_FILE: &str = "explorer.url";
-const MAILBOX: &str = "mailbox";
+const MAILBOX_BUCKET: &str = "mailbox";
 
 /// Returns the options of `wmall explorer run`, or none for another kind of node.
-pub(crate) fn options(layout: &Layout, node: &NodeEntry) -> Vec<String> {
+pub(crate) fn command_line_options(layout: &Layout, node: &NodeEntry) -> Vec<String> {
     if node.kind != NodeKind::Explorer {
         return Vec::new();
     }
@@ -22,7 +22,7 @@ pub(crate) fn options(layout: &Layout, node: &NodeEntry) -> Vec<String> {
     [
         format!("--listen={}", node.ops),
         "--allow-plain-http".into(),
-        format!("--mailbox-bucket={MAILBOX}"),
+        format!("--mailbox-bucket={MAILBOX_BUCKET}"),
     ]
     .into_iter()
     .chain(auditor)
@@ -34,12 +34,12 @@ pub(crate) fn write_url(layout: &Layout, nodes: &[NodeEntry]) -> Result<(), Devn
         return Ok(());
     };
     let path = layout.root().join(URL_FILE);
-    std::fs::write(&path, format!("http://{}\n", explorer.ops)).map_err(at(&path))
+    std::fs::write(&path, format!("http://{}\n", explorer.ops)).map_err(io_error_at(&path))
 }
 
 /// Creates the mailbox's bucket, unless it exists.
 pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), DevnetError> {
-    let bucket: BucketName = MAILBOX.parse().map_err(failed)?;
+    let bucket: BucketName = MAILBOX_BUCKET.parse().map_err(failed)?;
     match store
         .create_bucket(
             bucket.clone(),

@@ -11,8 +11,8 @@ use wmall_runtime::ops::OpsConfig;
 use wmall_transport::{Issuer, create_authority};
 
 use crate::chain::{chain_config, write_chain};
-use crate::error::{DevnetError, at};
-use crate::layout::{Layout, NodeKind, NodePlan, write};
+use crate::error::{DevnetError, io_error_at};
+use crate::layout::{Layout, NodeKind, NodePlan, write_config_file};
 use crate::settings::{NODE_LIFETIME, Settings};
 
 /// Validity period of the initial user certificates.
@@ -24,8 +24,8 @@ pub fn write_cluster(
     nodes: &[NodePlan],
     settings: &Settings,
 ) -> Result<Layout, DevnetError> {
-    fs::create_dir_all(root).map_err(at(root))?;
-    let root = root.canonicalize().map_err(at(root))?;
+    fs::create_dir_all(root).map_err(io_error_at(root))?;
+    let root = root.canonicalize().map_err(io_error_at(root))?;
     let layout = Layout::new(&root);
     let cluster = ClusterId(wmall_runtime::random::bytes());
 
@@ -61,15 +61,15 @@ pub fn write_cluster(
                 );
                 raw.ops = node.ops.map(OpsConfig::at);
                 raw.allow_plain_http = !raw.listen.ip().is_loopback();
-                write(&config, raw.to_text())?;
+                write_config_file(&config, raw.to_text())?;
             }
             NodeKind::Explorer => {
-                fs::create_dir_all(layout.node(&node.name)).map_err(at(&config))?;
+                fs::create_dir_all(layout.node(&node.name)).map_err(io_error_at(&config))?;
                 let client = wmall_client::ClientConfig::new(
                     "../../identities/admin".into(),
                     addresses(&metadata),
                 );
-                write(
+                write_config_file(
                     &config,
                     wmall_client::ClientConfig {
                         chain: chain_config(&layout, nodes),
@@ -89,11 +89,11 @@ pub fn write_cluster(
                         .dashboard_downloads
                         .then(|| "../../client.toml".into());
                 }
-                write(&config, raw.to_text())?;
+                write_config_file(&config, raw.to_text())?;
             }
             NodeKind::DataNode { zone } => {
                 issue(Role::Data)?;
-                write(
+                write_config_file(
                     &config,
                     data_config(node, zone, &metadata, settings).to_text(),
                 )?;
@@ -119,7 +119,7 @@ pub fn write_cluster(
     let mut client =
         wmall_client::ClientConfig::new("identities/admin".into(), addresses(&metadata));
     client.chain = write_chain(&layout, nodes, settings, &addresses(&metadata))?;
-    write(&layout.client(), client.to_text())?;
+    write_config_file(&layout.client(), client.to_text())?;
     Ok(layout)
 }
 
@@ -216,7 +216,7 @@ fn data_config(
 
 /// Rewrites a metadata node's configuration with a new Raft id, and sets it to wait until it is added to the
 /// cluster.
-pub(crate) fn rejoin_config(
+pub(crate) fn write_rejoin_config(
     layout: &Layout,
     name: &NodeName,
     kind: &NodeKind,
@@ -233,7 +233,7 @@ pub(crate) fn rejoin_config(
     }
     config.join = true;
 
-    write(&path, config.to_text())
+    write_config_file(&path, config.to_text())
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use wmall_proto::{Address, ErrorCode};
 use wmall_rbft::ChainId;
 
 use crate::error::{DevnetError, failed};
-use crate::layout::write;
+use crate::layout::write_config_file;
 
 /// Writes a validator's configuration, creates its key and directories, and adds it to the genesis.
 pub fn write_validator(
@@ -20,7 +20,7 @@ pub fn write_validator(
     config: &RawConfig,
     (genesis, address): (&GenesisFiles, &Address),
 ) -> Result<(), DevnetError> {
-    write(file, config.to_text())?;
+    write_config_file(file, config.to_text())?;
     let config = Config::load(file).map_err(failed)?;
     init(&config, InitOptions::default()).map_err(failed)?;
     let key = KeyFile::load(&config.raw.key).map_err(failed)?;

@@ -7,7 +7,7 @@ use wmall_client::Client;
 use wmall_proto::NodeName;
 use wmall_proto::identity::{Access, Scope, User};
 
-use crate::error::{DevnetError, at};
+use crate::error::{DevnetError, io_error_at};
 use crate::layout::{Layout, NodeKind};
 use crate::state::NodeEntry;
 
@@ -48,5 +48,5 @@ pub(crate) async fn write_env(
         .mode(0o600)
         .open(&path);
     file.and_then(|mut file| file.write_all(text.as_bytes()))
-        .map_err(at(&path))
+        .map_err(io_error_at(&path))
 }

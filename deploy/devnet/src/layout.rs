@@ -9,7 +9,7 @@ use serde::Serialize;
 use wmall_proto::{Address, NodeName, ZoneName};
 use wmall_runtime::{ConfigError, OutFile};
 
-use crate::error::{DevnetError, at};
+use crate::error::{DevnetError, io_error_at};
 
 /// The role of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, serde::Deserialize, JsonSchema)]
@@ -132,13 +132,16 @@ impl Layout {
     }
 }
 
-pub(crate) fn write(path: &Path, text: Result<String, ConfigError>) -> Result<(), DevnetError> {
+pub(crate) fn write_config_file(
+    path: &Path,
+    text: Result<String, ConfigError>,
+) -> Result<(), DevnetError> {
     let text = text.map_err(|e| DevnetError::Plan(e.to_string()))?;
     let written = OutFile::create(path).and_then(|mut out| {
         out.file().write_all(text.as_bytes())?;
         out.publish()
     });
-    written.map_err(at(path))
+    written.map_err(io_error_at(path))
 }
 
 /// Fails if any of the paths is a file or a non-empty directory.

@@ -26,11 +26,11 @@ const SHOPS: [(&str, &str, u64); 8] = [
 /// Maximum number of merchants of a devnet.
 pub const MAX_MERCHANTS: u8 = SHOPS.len() as u8;
 /// Each merchant's deposit, 10,000 POINT. The merchant keeps the same amount in its account.
-const DEPOSIT: u64 = 100_000_000;
+const MERCHANT_DEPOSIT: u64 = 100_000_000;
 const RATE_VALID_MS: u64 = 90 * 86_400_000;
 
 /// Returns the modules' sections of the devnet's genesis.
-pub(crate) fn sections(settings: &Settings) -> Sections {
+pub(crate) fn genesis_sections(settings: &Settings) -> Sections {
     let parameters = |period: Duration| {
         ["period_s", "dispute_s"].map(|name| (name.into(), period.as_secs().into()))
     };
@@ -48,13 +48,13 @@ pub(crate) fn sections(settings: &Settings) -> Sections {
 
 /// Connects to the devnet's chain.
 pub(crate) fn connect(layout: &Layout) -> Result<ChainClient, DevnetError> {
-    open(&layout.client())
+    connect_with_config(&layout.client())
 }
 
 /// Connects with a party's own token, if the devnet has tokens.
 pub(crate) fn connect_as(layout: &Layout, party: &str) -> Result<ChainClient, DevnetError> {
     if layout.is_production() {
-        open(&layout.party(party).join("client.toml"))
+        connect_with_config(&layout.party(party).join("client.toml"))
     } else {
         connect(layout)
     }
@@ -64,7 +64,7 @@ pub(crate) fn key_of(layout: &Layout, party: &str) -> Result<KeyFile, DevnetErro
     KeyFile::load(&layout.key(party)).map_err(failed)
 }
 
-fn open(file: &std::path::Path) -> Result<ChainClient, DevnetError> {
+fn connect_with_config(file: &std::path::Path) -> Result<ChainClient, DevnetError> {
     let config = ClientConfig::load(file).map_err(failed)?;
     ChainClient::new(
         &config
@@ -83,12 +83,16 @@ fn require_success(proven: FinalReceipt) -> Result<(), DevnetError> {
 }
 
 /// Executes an action, which must succeed.
-pub(crate) async fn act(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<(), DevnetError> {
+pub(crate) async fn execute_action(
+    chain: &ChainClient,
+    key: &KeyFile,
+    body: Body,
+) -> Result<(), DevnetError> {
     require_success(chain.act(key, body).await.map_err(failed)?)
 }
 
 /// Executes a decision of a council that has one key.
-pub(crate) async fn decide(
+pub(crate) async fn execute_council_decision(
     chain: &ChainClient,
     council: &KeyFile,
     body: Body,
@@ -109,7 +113,11 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
     let council = key_of(layout, "operator")?;
     let new_key = |name: &str| crate::production::new_party(layout, name, name == "arbiter");
     let admit = |key: &KeyFile, name: &str, role: Role| {
-        let deposit = if role == Role::Merchant { DEPOSIT } else { 0 };
+        let deposit = if role == Role::Merchant {
+            MERCHANT_DEPOSIT
+        } else {
+            0
+        };
         members::Act::Admit {
             account: key.account(),
             name: name.into(),
@@ -142,7 +150,7 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
     // Send each decision in a separate nonce lane. In a shared lane, a validator that has not yet
     // executed the previous decision would report a nonce that is already used.
     for (lane, body) in (1..MAX_LANES as u8).zip(decisions) {
-        decide(&chain, &council, body, lane).await?;
+        execute_council_decision(&chain, &council, body, lane).await?;
     }
 
     for (key, (name, symbol, price)) in shops {
@@ -150,15 +158,15 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
         let fingerprint = MemberSecret::of(&key).fingerprint();
         let money = reserve::Act::Attest {
             to: merchant,
-            units: 2 * DEPOSIT,
+            units: 2 * MERCHANT_DEPOSIT,
             reference: format!("funds of {symbol}"),
         };
-        act(&chain, &gateway, money.body()).await?;
+        execute_action(&chain, &gateway, money.body()).await?;
 
         for body in [
             settlement::Act::Deposit {
                 merchant,
-                units: DEPOSIT,
+                units: MERCHANT_DEPOSIT,
                 reference: String::new(),
             }
             .body(),
@@ -176,7 +184,7 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
             }
             .body(),
         ] {
-            act(&chain, &key, body).await?;
+            execute_action(&chain, &key, body).await?;
         }
     }
     Ok(())

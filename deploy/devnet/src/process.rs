@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::error::{DevnetError, at};
+use crate::error::{DevnetError, io_error_at};
 
 /// Parameters for starting a node's process.
 pub(crate) struct LaunchSpec<'a> {
@@ -27,14 +27,14 @@ impl LaunchSpec<'_> {
         use std::os::unix::process::CommandExt;
 
         if let Some(directory) = self.log.parent() {
-            fs::create_dir_all(directory).map_err(at(directory))?;
+            fs::create_dir_all(directory).map_err(io_error_at(directory))?;
         }
         let log = File::options()
             .create(true)
             .append(true)
             .open(&self.log)
-            .map_err(at(&self.log))?;
-        let errors = log.try_clone().map_err(at(&self.log))?;
+            .map_err(io_error_at(&self.log))?;
+        let errors = log.try_clone().map_err(io_error_at(&self.log))?;
 
         let mut command = Command::new(self.binary);
         command
@@ -52,7 +52,7 @@ impl LaunchSpec<'_> {
         // Use a separate process group, so that Ctrl-C reaches only the parent, which then stops the nodes
         // cleanly.
         command.stdout(log).stderr(errors).process_group(0);
-        command.spawn().map_err(at(self.binary))
+        command.spawn().map_err(io_error_at(self.binary))
     }
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn signal(pid: u32, config: &Path, signal: Signal) {
 
 /// Returns whether the process has fully exited and released its sockets and locks. An exiting process loses
 /// its command line before it closes its files.
-fn is_gone(pid: u32, config: &Path) -> bool {
+fn has_exited(pid: u32, config: &Path) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else {
         return true;
     };
@@ -103,9 +103,9 @@ fn is_gone(pid: u32, config: &Path) -> bool {
 }
 
 /// Waits until the process has fully exited. Returns false on timeout.
-pub(crate) fn wait_gone(pid: u32, config: &Path, limit: Duration) -> bool {
+pub(crate) fn wait_for_exit(pid: u32, config: &Path, limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
-    while !is_gone(pid, config) {
+    while !has_exited(pid, config) {
         if Instant::now() >= deadline {
             return false;
         }

@@ -10,8 +10,8 @@ use wmall_client::{ChainAccess, ClientConfig};
 use wmall_ledger::AccountId;
 use wmall_proto::identity::{Access, Scope, User};
 
-use crate::error::{DevnetError, at, failed};
-use crate::layout::{Layout, NodeKind, NodePlan, write};
+use crate::error::{DevnetError, failed, io_error_at};
+use crate::layout::{Layout, NodeKind, NodePlan, write_config_file};
 
 fn write_private(path: &Path, text: &str) -> Result<(), DevnetError> {
     let file = fs::File::options()
@@ -20,7 +20,7 @@ fn write_private(path: &Path, text: &str) -> Result<(), DevnetError> {
         .mode(0o600)
         .open(path);
     file.and_then(|mut file| file.write_all(text.as_bytes()))
-        .map_err(at(path))
+        .map_err(io_error_at(path))
 }
 
 fn add_token(root: &Path, name: &str, role: TokenRole, file: &Path) -> Result<(), DevnetError> {
@@ -34,10 +34,10 @@ fn add_token(root: &Path, name: &str, role: TokenRole, file: &Path) -> Result<()
 }
 
 /// Writes the validators' certificate and the operators' tokens, which makes the directory a production devnet.
-pub(crate) fn prepare(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError> {
+pub(crate) fn write_rpc_credentials(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError> {
     let directory = root.join("rpc");
     crate::layout::require_unused([directory.clone(), root.join("parties")])?;
-    fs::create_dir_all(&directory).map_err(at(&directory))?;
+    fs::create_dir_all(&directory).map_err(io_error_at(&directory))?;
 
     let host = |node: &NodePlan| {
         if let NodeKind::Validator { rpc } = node.kind {
@@ -91,7 +91,7 @@ pub fn add_party(
 
     let directory = layout.party(name);
     crate::layout::require_unused([directory.join("rpc.token")])?;
-    fs::create_dir_all(&directory).map_err(at(&directory))?;
+    fs::create_dir_all(&directory).map_err(io_error_at(&directory))?;
 
     let role = if is_staff {
         TokenRole::Staff(account)
@@ -108,7 +108,8 @@ pub fn add_party(
             metadata,
             mut chain,
             ..
-        } = ClientConfig::load(&source.canonicalize().map_err(at(&source))?).map_err(failed)?;
+        } = ClientConfig::load(&source.canonicalize().map_err(io_error_at(&source))?)
+            .map_err(failed)?;
         if let Some(chain) = &mut chain {
             chain.access = Some(ChainAccess {
                 authorities: "../../rpc/rpc.pem".into(),
@@ -120,7 +121,7 @@ pub fn add_party(
             chain,
             ..ClientConfig::new("../../identities/client".into(), metadata)
         };
-        write(
+        write_config_file(
             &directory.join(source.file_name().unwrap_or_default()),
             config.to_text(),
         )?;
@@ -144,7 +145,9 @@ pub fn new_party(layout: &Layout, name: &str, is_staff: bool) -> Result<KeyFile,
 
 /// Grants read and write access to the store identity that the parties share. That identity cannot
 /// administer the cluster.
-pub(crate) async fn admit_parties(store: &wmall_client::Client) -> Result<(), DevnetError> {
+pub(crate) async fn grant_parties_store_access(
+    store: &wmall_client::Client,
+) -> Result<(), DevnetError> {
     let scopes = vec![Scope {
         bucket: None,
         access: Access::Write,

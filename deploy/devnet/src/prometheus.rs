@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::error::{DevnetError, at};
+use crate::error::{DevnetError, io_error_at};
 use crate::layout::{self, Layout, NodePlan};
 
 /// Subdirectory of the devnet that holds the Prometheus files.
@@ -26,7 +26,7 @@ pub(crate) fn write(layout: &Layout, nodes: &[NodePlan]) -> Result<(), DevnetErr
     );
 
     let directory = layout.root().join(DIRECTORY);
-    fs::create_dir_all(&directory).map_err(at(&directory))?;
-    layout::write(&directory.join("prometheus.yml"), Ok(config))?;
-    layout::write(&directory.join("wmall.rules.yml"), Ok(RULES.into()))
+    fs::create_dir_all(&directory).map_err(io_error_at(&directory))?;
+    layout::write_config_file(&directory.join("prometheus.yml"), Ok(config))?;
+    layout::write_config_file(&directory.join("wmall.rules.yml"), Ok(RULES.into()))
 }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use wmall_proto::{Address, NodeName};
 use wmall_runtime::OutFile;
 
-use crate::error::{DevnetError, at};
+use crate::error::{DevnetError, io_error_at};
 use crate::layout::NodeKind;
 
 const STATE_FILE: &str = "devnet.json";
@@ -23,7 +23,7 @@ const LOCK_FILE: &str = "devnet.lock";
 /// Timeout for acquiring the lock. It is long because `down` holds the lock while the nodes stop.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between attempts to acquire the lock.
-const POLL: Duration = Duration::from_millis(20);
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A node's entry in the devnet's state file.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -82,11 +82,11 @@ impl StateLock {
                 .truncate(false)
                 .write(true)
                 .open(&path);
-            let file = file.map_err(at(&path))?;
+            let file = file.map_err(io_error_at(&path))?;
             match flock(&file, FlockOperation::NonBlockingLockExclusive) {
                 // If `down` unlinked the lock file after it was opened, the lock protects nothing. Retry in
                 // that case.
-                Ok(()) if file.metadata().map_err(at(&path))?.nlink() > 0 => {
+                Ok(()) if file.metadata().map_err(io_error_at(&path))?.nlink() > 0 => {
                     return Ok(Self {
                         directory: directory.to_path_buf(),
                         _lock: file,
@@ -101,10 +101,10 @@ impl StateLock {
                     );
                     return Err(DevnetError::Plan(why));
                 }
-                Err(error) => return Err(at(&path)(error.into())),
+                Err(error) => return Err(io_error_at(&path)(error.into())),
             }
 
-            std::thread::sleep(POLL);
+            std::thread::sleep(LOCK_RETRY_INTERVAL);
         }
     }
 
@@ -124,7 +124,7 @@ impl StateLock {
             out.file().write_all(&text)?;
             out.publish()
         });
-        written.map_err(at(&path))
+        written.map_err(io_error_at(&path))
     }
 
     /// Replaces one node's entry in the state file, and returns the updated state.
@@ -142,7 +142,7 @@ impl StateLock {
     /// Removes the state file. Without it the directory no longer counts as a devnet, whatever else remains.
     pub(crate) fn remove_state(&self) -> Result<(), DevnetError> {
         let path = self.directory.join(STATE_FILE);
-        fs::remove_file(&path).map_err(at(&path))
+        fs::remove_file(&path).map_err(io_error_at(&path))
     }
 
     /// Removes the lock file and releases the lock.

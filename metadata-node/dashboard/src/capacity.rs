@@ -33,7 +33,7 @@ struct PlanForm<'a> {
 }
 
 /// Renders the advice on how many nodes to add.
-fn advice(parts: &Parts) -> String {
+fn render_nodes_to_add(parts: &Parts) -> String {
     parts
         .to_add
         .iter()
@@ -41,7 +41,7 @@ fn advice(parts: &Parts) -> String {
         .collect()
 }
 
-fn pools(parts: &Parts) -> String {
+fn pools_section(parts: &Parts) -> String {
     let note = word(
         "Sizes are content, without redundancy. Pools share their disks, so their writable space does not add up.",
     );
@@ -110,11 +110,11 @@ pub fn capacity_page(head: Head<'_>, usage: &Usage, history: &[UsageRecord]) -> 
         false => table(&tables::accounts(&usage.accounts), None),
     };
 
-    let cards = pools(&usage.parts)
+    let cards = pools_section(&usage.parts)
         + &section(
             "history",
             word("Up to 13 months of history"),
-            &(history_chart(history, head) + &advice(&usage.parts)),
+            &(history_chart(history, head) + &render_nodes_to_add(&usage.parts)),
         )
         + &section("accounts", word("Where the bytes are"), &accounts)
         + &zones_and_disks(&usage.parts);
@@ -193,8 +193,8 @@ pub fn plan_page(
             cards += &(section(
                 "outcome",
                 &tr!("Completeness ratio: {}", present),
-                &advice(&usage.parts),
-            ) + &pools(&usage.parts))
+                &render_nodes_to_add(&usage.parts),
+            ) + &pools_section(&usage.parts))
         }
         Ok(Some(PlanOutcome {
             whole,
@@ -203,11 +203,11 @@ pub fn plan_page(
         })) => {
             let harms = transfers
                 .iter()
-                .flat_map(tables::harms)
+                .flat_map(tables::describe_plan_losses)
                 .map(|harm| format!("<div class=\"danger\">{}</div>", paragraph(&harm)));
             let effects = transfers
                 .iter()
-                .flat_map(tables::effects)
+                .flat_map(tables::describe_plan_effects)
                 .map(|effect| paragraph(&effect));
             let title = tr!(
                 "Completeness ratio: {} now; with these changes: {}",
@@ -218,9 +218,9 @@ pub fn plan_page(
             cards += &section(
                 "outcome",
                 &title,
-                &(String::from_iter(harms.chain(effects)) + &advice(parts)),
+                &(String::from_iter(harms.chain(effects)) + &render_nodes_to_add(parts)),
             );
-            cards += &(pools(parts) + &zones_and_disks(parts));
+            cards += &(pools_section(parts) + &zones_and_disks(parts));
         }
     }
 

@@ -7,7 +7,7 @@ use crate::{render, tr, words};
 
 const DAY_MS: u64 = 86_400_000;
 /// The longest period of history, and of forecast, that the chart shows.
-const SPAN_MS: u64 = 90 * DAY_MS;
+const MAX_SPAN_MS: u64 = 90 * DAY_MS;
 const MIN_SPAN_MS: u64 = 300_000;
 
 /// Coordinates are percentages of the chart's size. The SVG clips what lies outside.
@@ -26,7 +26,7 @@ struct Chart {
 
 /// Renders the chart. `history` holds pairs of a Unix time in milliseconds and a ratio in
 /// millionths, oldest first.
-pub(crate) fn ratio(history: &[(u64, u64)], status: &ClusterStatus) -> String {
+pub(crate) fn render_ratio_chart(history: &[(u64, u64)], status: &ClusterStatus) -> String {
     let ClusterStatus {
         capacity,
         forecast,
@@ -40,7 +40,7 @@ pub(crate) fn ratio(history: &[(u64, u64)], status: &ClusterStatus) -> String {
     let past_ms = history
         .first()
         .map_or(0, |(at_ms, _)| now_ms.saturating_sub(*at_ms))
-        .clamp(MIN_SPAN_MS, SPAN_MS);
+        .clamp(MIN_SPAN_MS, MAX_SPAN_MS);
     let past = history.iter().filter_map(|(at_ms, ppm)| {
         let age_ms = now_ms
             .checked_sub(*at_ms)
@@ -62,7 +62,7 @@ pub(crate) fn ratio(history: &[(u64, u64)], status: &ClusterStatus) -> String {
             .find_map(|crossing| Some((crossing.p50_ms?, crossing.ratio_ppm)));
         next.map_or(present, |(at_ms, ppm)| {
             present
-                + (ppm as f64 - present) * SPAN_MS as f64
+                + (ppm as f64 - present) * MAX_SPAN_MS as f64
                     / at_ms.saturating_sub(*now_ms).max(DAY_MS / 24) as f64
         })
     });

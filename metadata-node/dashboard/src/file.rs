@@ -23,14 +23,14 @@ pub struct FileFacts<'a> {
     pub chunks: &'a [Option<ChunkView>],
 }
 
-struct Node {
+struct MerkleDiagramNode {
     x: String,
     y: String,
     class: &'static str,
     label: String,
 }
 
-struct Edge {
+struct MerkleDiagramEdge {
     x1: String,
     y1: String,
     x2: String,
@@ -57,8 +57,8 @@ struct Page<'a> {
     root: String,
     created: String,
     height: String,
-    nodes: Vec<Node>,
-    edges: Vec<Edge>,
+    nodes: Vec<MerkleDiagramNode>,
+    edges: Vec<MerkleDiagramEdge>,
     rows: Vec<ChunkRow>,
     /// Index of the first chunk on the next page.
     next: Option<u64>,
@@ -84,7 +84,9 @@ pub fn file_page(head: Head<'_>, facts: &FileFacts<'_>) -> String {
             .map_or_else(String::new, |v| words::bytes(u64::from(v.record.length))),
         grade: view.as_ref().map_or("unknown", |v| v.grade.as_str()),
         icon: view.as_ref().map_or("?", |v| icon(v.grade)),
-        holders: view.as_ref().map_or_else(String::new, holders),
+        holders: view
+            .as_ref()
+            .map_or_else(String::new, describe_piece_locations),
     };
 
     render(&Page {
@@ -103,7 +105,7 @@ pub fn file_page(head: Head<'_>, facts: &FileFacts<'_>) -> String {
     })
 }
 
-fn holders(view: &ChunkView) -> String {
+fn describe_piece_locations(view: &ChunkView) -> String {
     let piece = |piece: &wmall_proto::chunk::PieceView| {
         let state = match piece.state {
             PieceState::Live => "",
@@ -117,7 +119,10 @@ fn holders(view: &ChunkView) -> String {
 
 /// Lays out the Merkle tree over the first chunks, from the root down. RFC 9162 splits at the largest power
 /// of two below the number of leaves.
-fn lay_out_tree(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
+fn lay_out_tree(
+    facts: &FileFacts<'_>,
+    count: u64,
+) -> (Vec<MerkleDiagramNode>, Vec<MerkleDiagramEdge>, f64) {
     let leaves = facts.chunks.len().min(MAX_LEAVES);
     let mut nodes = Vec::new();
     let mut edges = Vec::new();
@@ -129,7 +134,7 @@ fn lay_out_tree(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64
     let depth = leaves.next_power_of_two().trailing_zeros() as f64;
     let height = TOP_MARGIN + LEVEL_HEIGHT * depth;
 
-    let place = |range: std::ops::Range<usize>, level: f64, nodes: &mut Vec<Node>| {
+    let place = |range: std::ops::Range<usize>, level: f64, nodes: &mut Vec<MerkleDiagramNode>| {
         let x = step * (range.start + range.end) as f64 / 2.0;
         let y = if range.len() == 1 {
             height
@@ -144,7 +149,7 @@ fn lay_out_tree(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64
             _ => ("inner", String::new()),
         };
 
-        nodes.push(Node {
+        nodes.push(MerkleDiagramNode {
             x: format!("{x:.1}"),
             y: format!("{y:.1}"),
             class,
@@ -158,7 +163,7 @@ fn lay_out_tree(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64
         let (x, y) = place(range.clone(), level, &mut nodes);
         if let Some((x1, y1)) = parent {
             let text = |value: f64| format!("{value:.1}");
-            edges.push(Edge {
+            edges.push(MerkleDiagramEdge {
                 x1: text(x1),
                 y1: text(y1),
                 x2: text(x),

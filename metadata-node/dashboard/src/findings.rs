@@ -9,41 +9,44 @@ use wmall_proto::health::{Finding, Severity, chain_halt};
 use crate::{render, tr, words};
 
 /// A CSS class and an icon. Each icon has a distinct shape, so that colour is not needed to tell them apart.
-pub(crate) type Mark = (&'static str, &'static str);
+pub(crate) type StatusStyle = (&'static str, &'static str);
 
-pub(crate) const FINE: Mark = ("stable", "●");
-pub(crate) const WARNING: Mark = ("warning", "▲");
-pub(crate) const DANGER: Mark = ("danger", "◆");
+pub(crate) const HEALTHY_STYLE: StatusStyle = ("stable", "●");
+pub(crate) const WARNING_STYLE: StatusStyle = ("warning", "▲");
+pub(crate) const DANGER_STYLE: StatusStyle = ("danger", "◆");
 
-fn mark(severity: Option<Severity>) -> Mark {
+fn severity_style(severity: Option<Severity>) -> StatusStyle {
     match severity {
         None => ("muted", "○"),
-        Some(Severity::Warning) => WARNING,
-        Some(Severity::Error) => DANGER,
+        Some(Severity::Warning) => WARNING_STYLE,
+        Some(Severity::Error) => DANGER_STYLE,
     }
 }
 
 /// Says in one sentence whether the data is safe, and whether anything needs attention.
-pub(crate) fn verdict(worst: Grade, findings: &[Finding]) -> (Mark, String) {
+pub(crate) fn verdict(worst: Grade, findings: &[Finding]) -> (StatusStyle, String) {
     let severity = wmall_proto::health::worst(findings);
     match (worst, severity) {
-        (Grade::Lost, _) => (DANGER, tr!("Data is lost")),
-        (Grade::Unavailable, _) => (DANGER, tr!("Some data cannot be read")),
-        (Grade::Danger, _) => (DANGER, tr!("One more failure could lose data")),
+        (Grade::Lost, _) => (DANGER_STYLE, tr!("Data is lost")),
+        (Grade::Unavailable, _) => (DANGER_STYLE, tr!("Some data cannot be read")),
+        (Grade::Danger, _) => (DANGER_STYLE, tr!("One more failure could lose data")),
         _ if chain_halt(findings).is_some() => (
-            DANGER,
+            DANGER_STYLE,
             tr!("The chain has halted, but the stored data is safe"),
         ),
         (_, Some(Severity::Error)) => (
-            DANGER,
+            DANGER_STYLE,
             tr!("Data is safe, but the cluster needs attention now"),
         ),
-        (Grade::Warning, _) => (WARNING, tr!("Data is safe, with reduced redundancy")),
+        (Grade::Warning, _) => (WARNING_STYLE, tr!("Data is safe, with reduced redundancy")),
         (_, Some(Severity::Warning)) => (
-            WARNING,
+            WARNING_STYLE,
             tr!("Data is safe, but the cluster needs attention"),
         ),
-        (_, None) => (FINE, tr!("Data is safe, and the cluster is healthy")),
+        (_, None) => (
+            HEALTHY_STYLE,
+            tr!("Data is safe, and the cluster is healthy"),
+        ),
     }
 }
 
@@ -66,15 +69,15 @@ impl Findings<'_> {
         Some(format!("{title} {}", words::list(subjects)))
     }
 
-    fn mark_of_tree(tree: &Tree) -> Mark {
-        mark(tree.impact())
+    fn mark_of_tree(tree: &Tree) -> StatusStyle {
+        severity_style(tree.impact())
     }
 
-    fn mark_of(diagnosed: &Diagnosed) -> Mark {
-        mark(Some(diagnosed.finding.severity))
+    fn mark_of(diagnosed: &Diagnosed) -> StatusStyle {
+        severity_style(Some(diagnosed.finding.severity))
     }
 }
 
-pub(crate) fn findings(trees: &[Tree]) -> String {
+pub(crate) fn render_findings(trees: &[Tree]) -> String {
     render(&Findings { trees })
 }

@@ -7,7 +7,7 @@ use crate::render;
 
 #[derive(Template)]
 #[template(path = "table.html")]
-struct Grid<'a> {
+struct TableTemplate<'a> {
     table: &'a Table,
     link: Option<&'a str>,
 }
@@ -15,7 +15,7 @@ struct Grid<'a> {
 /// Renders a table, or nothing if it has no rows. With `link`, the first cell of each row links to
 /// that path followed by the cell's text.
 pub(crate) fn table(table: &Table, link: Option<&str>) -> String {
-    render(&Grid { table, link })
+    render(&TableTemplate { table, link })
 }
 
 #[derive(Template)]

@@ -39,7 +39,7 @@ struct Map<'a> {
     bar_width: usize,
 }
 
-fn bar(node: &NodeStatus, disk: &DiskStatus, ratio_ppm: u64) -> DiskBar {
+fn disk_bar(node: &NodeStatus, disk: &DiskStatus, ratio_ppm: u64) -> DiskBar {
     let percent = (ratio_ppm.saturating_add(5_000) / 10_000).min(100);
     let class = match CapacityLevel::of(ratio_ppm) {
         _ if node.state != NodeState::Up || disk.failed || disk.quarantined => "gone",
@@ -64,7 +64,7 @@ fn bar(node: &NodeStatus, disk: &DiskStatus, ratio_ppm: u64) -> DiskBar {
     }
 }
 
-pub(crate) fn map(status: &ClusterStatus, usage: &[DiskUsage]) -> String {
+pub(crate) fn render_cluster_map(status: &ClusterStatus, usage: &[DiskUsage]) -> String {
     let ratios = BTreeMap::from_iter(
         usage
             .iter()
@@ -76,7 +76,7 @@ pub(crate) fn map(status: &ClusterStatus, usage: &[DiskUsage]) -> String {
         let bars = Vec::from_iter(node.disks.iter().map(|disk| {
             let piece_ratio_ppm =
                 (disk.used_bytes as f64 * 1e6 / disk.capacity_bytes as f64) as u64;
-            bar(
+            disk_bar(
                 node,
                 disk,
                 ratios

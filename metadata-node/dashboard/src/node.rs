@@ -80,7 +80,7 @@ pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
     }
 }
 
-pub(crate) fn nodes(all: &[NodeStatus]) -> Table {
+pub(crate) fn data_nodes_table(all: &[NodeStatus]) -> Table {
     let row = |node: &NodeStatus| {
         let NodeRow {
             name,

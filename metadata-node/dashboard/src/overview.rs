@@ -14,9 +14,9 @@ use wmall_proto::job::JobView;
 use wmall_proto::status::ClusterStatus;
 
 use crate::chain::{ChainSection, Validator};
-use crate::findings::{Mark, verdict};
+use crate::findings::{StatusStyle, verdict};
 use crate::html::{paragraph, section, table};
-use crate::traffic::{Traffic, activity_charts, charts, intervals};
+use crate::traffic::{Traffic, activity_charts, intervals, throughput_and_latency_charts};
 use crate::{Head, Sample, chart, findings, map, node, render, services, tr, word, words};
 
 /// Input of the overview page.
@@ -56,7 +56,7 @@ pub struct FirstPage<'a> {
 #[template(path = "sections.html")]
 struct Sections<'a> {
     head: Head<'a>,
-    verdict: (Mark, String),
+    verdict: (StatusStyle, String),
     recovery: String,
     /// Each grade's name, icon and number of chunks.
     grades: Vec<(&'static str, &'static str, u64)>,
@@ -190,7 +190,7 @@ impl FirstPage<'_> {
         })
     }
 
-    fn capacity(&self) -> String {
+    fn capacity_section(&self) -> String {
         let status = self.head.status;
         let advice = self
             .usage
@@ -199,7 +199,7 @@ impl FirstPage<'_> {
             .iter()
             .filter(|_| !status.capacity.lacks_nodes());
         let html = paragraph(&capacity_outlook(status))
-            + &chart::ratio(self.ratios, status)
+            + &chart::render_ratio_chart(self.ratios, status)
             + &String::from_iter(advice.map(|nodes| paragraph(&nodes.describe())));
 
         section(
@@ -212,7 +212,7 @@ impl FirstPage<'_> {
         )
     }
 
-    fn work(&self) -> String {
+    fn render_work_in_progress(&self) -> String {
         let repair = &self.head.status.repair;
         let slots = tr!(
             "{} slots moving, {} waiting, {} that no disk can take.",
@@ -229,19 +229,19 @@ impl FirstPage<'_> {
         let found = self.survey.findings(self.other_findings);
         let chain = self.validators.map(ChainSection::of);
         let [clients, upkeep] = activity_charts(&work.activity, status.now_ms);
-        let load = charts(&work.activity, status.now_ms);
+        let load = throughput_and_latency_charts(&work.activity, status.now_ms);
 
         let cards = [
             section(
                 "findings",
                 word("Causes and remedies"),
-                &findings::findings(&diagnose(self.survey, &found)),
+                &findings::render_findings(&diagnose(self.survey, &found)),
             ),
-            self.capacity(),
+            self.capacity_section(),
             section(
                 "map",
                 word("Zones, nodes and disks"),
-                &map::map(status, &self.usage.parts.disks),
+                &map::render_cluster_map(status, &self.usage.parts.disks),
             ),
             section(
                 "services",
@@ -253,7 +253,11 @@ impl FirstPage<'_> {
                 word("Data at risk"),
                 &table(&tables::endangered(&work.endangered), None),
             ),
-            section("jobs", word("Work in progress"), &self.work()),
+            section(
+                "jobs",
+                word("Work in progress"),
+                &self.render_work_in_progress(),
+            ),
             section("clients", word("Clients' reads and writes"), &clients),
             section("upkeep", word("Repair and scrubbing"), &upkeep),
             section(
@@ -266,17 +270,17 @@ impl FirstPage<'_> {
             section(
                 "nodes",
                 word("Data nodes"),
-                &table(&node::nodes(&status.nodes), Some("/nodes/")),
+                &table(&node::data_nodes_table(&status.nodes), Some("/nodes/")),
             ),
             section(
                 "members",
                 word("Metadata nodes"),
-                &table(&services::members(&status.members), None),
+                &table(&services::metadata_nodes_table(&status.members), None),
             ),
             section(
                 "gateways",
                 word("Gateways"),
-                &table(&services::gateways(self.gateways), None),
+                &table(&services::gateways_table(self.gateways), None),
             ),
             section(
                 "mirrors",

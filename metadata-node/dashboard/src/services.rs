@@ -9,14 +9,14 @@ use wmall_proto::health::{GatewayTraffic, MEMBER_SILENT_MS};
 use wmall_proto::status::MemberStatus;
 
 use crate::chain::ChainSection;
-use crate::findings::{DANGER, FINE, Mark, WARNING};
+use crate::findings::{DANGER_STYLE, HEALTHY_STYLE, StatusStyle, WARNING_STYLE};
 use crate::{render, tr, word, words};
 
 struct Service {
     /// The id of the section that has the details.
     section: &'static str,
     name: String,
-    mark: Mark,
+    mark: StatusStyle,
     state: String,
 }
 
@@ -29,7 +29,7 @@ struct Services {
 
 /// Counts the healthy processes of a role. Returns `None` if the cluster has no process of that
 /// role.
-fn service(
+fn count_healthy_processes(
     section: &'static str,
     name: String,
     health: impl Iterator<Item = bool>,
@@ -37,9 +37,9 @@ fn service(
     let all = Vec::from_iter(health);
     let well = all.iter().filter(|is_well| **is_well).count();
     let mark = match well {
-        0 => DANGER,
-        _ if well < all.len() => WARNING,
-        _ => FINE,
+        0 => DANGER_STYLE,
+        _ if well < all.len() => WARNING_STYLE,
+        _ => HEALTHY_STYLE,
     };
 
     (!all.is_empty()).then(|| Service {
@@ -58,7 +58,7 @@ pub(crate) fn summary(
     let status = &survey.status;
     let validators = chain.iter().flat_map(|chain| &chain.rows);
     let all = [
-        service(
+        count_healthy_processes(
             "nodes",
             tr!("Data nodes"),
             status
@@ -66,7 +66,7 @@ pub(crate) fn summary(
                 .iter()
                 .map(|node| node.state == wmall_proto::status::NodeState::Up),
         ),
-        service(
+        count_healthy_processes(
             "members",
             tr!("Metadata nodes"),
             status
@@ -74,22 +74,22 @@ pub(crate) fn summary(
                 .iter()
                 .map(|member| member.silent_ms <= MEMBER_SILENT_MS),
         ),
-        service(
+        count_healthy_processes(
             "gateways",
             tr!("Gateways"),
             gateways.iter().map(|gateway| !gateway.is_down),
         ),
-        service(
+        count_healthy_processes(
             "mirrors",
             tr!("Mirrors"),
             MirrorLag::all(survey)
                 .iter()
                 .map(|mirror| mirror.lag_ms <= mirror.max_lag_ms),
         ),
-        service(
+        count_healthy_processes(
             "validators",
             tr!("Validators"),
-            validators.map(|row| row.class == FINE.0),
+            validators.map(|row| row.class == HEALTHY_STYLE.0),
         ),
     ];
 
@@ -104,7 +104,7 @@ pub(crate) fn summary(
     })
 }
 
-pub(crate) fn members(all: &[MemberStatus]) -> Table {
+pub(crate) fn metadata_nodes_table(all: &[MemberStatus]) -> Table {
     let row = |member: &MemberStatus| {
         let backup = match &member.backup {
             None => tr!("none configured"),
@@ -141,7 +141,7 @@ pub(crate) fn members(all: &[MemberStatus]) -> Table {
     )
 }
 
-pub(crate) fn gateways(all: &[GatewayTraffic]) -> Table {
+pub(crate) fn gateways_table(all: &[GatewayTraffic]) -> Table {
     let row = |gateway: &GatewayTraffic| {
         let [name, state, figures @ ..] = gateway.cells(words::bytes);
         [name, word(&state).into()]

@@ -186,7 +186,7 @@ fn throughput_and_latency_follow_from_two_readings() {
     };
     let readings = [first, second].map(|reading| Traffic { reading });
 
-    let charts = traffic::charts(&traffic::intervals(&readings), NOW);
+    let charts = traffic::throughput_and_latency_charts(&traffic::intervals(&readings), NOW);
     for (chart, value) in charts
         .iter()
         .zip(["2.5 MiB/s", "4 per second", "3 ms", "7 ms"])

@@ -47,24 +47,24 @@ impl Traffic {
 pub(crate) fn intervals(readings: &[Traffic]) -> Vec<Activity> {
     readings
         .windows(2)
-        .map(|pair| Activity::default().between(&pair[0].reading, &pair[1].reading))
+        .map(|pair| Activity::default().with_load_between(&pair[0].reading, &pair[1].reading))
         .collect()
 }
 
-fn span_ms(rounds: &[Activity], now_ms: u64) -> (u64, u64) {
+fn chart_time_range_ms(rounds: &[Activity], now_ms: u64) -> (u64, u64) {
     let first = rounds.first().map_or(now_ms, |first| first.at_ms);
     (first.min(now_ms.saturating_sub(MIN_SPAN_MS)), now_ms)
 }
 
 /// Renders the charts of new data, requests, request latency and disk latency.
-pub(crate) fn charts(rounds: &[Activity], now_ms: u64) -> [String; 4] {
+pub(crate) fn throughput_and_latency_charts(rounds: &[Activity], now_ms: u64) -> [String; 4] {
     let chart = |name, unit: &str, value: fn(&Activity) -> f64| {
         let points = rounds.iter().map(|one| (one.at_ms, value(one)));
         Plot {
             key: name,
             unit: unit.into(),
             shape: Shape::Line,
-            span_ms: span_ms(rounds, now_ms),
+            span_ms: chart_time_range_ms(rounds, now_ms),
             series: vec![(name, points.collect())],
         }
         .html()
@@ -112,7 +112,7 @@ pub(crate) fn activity_charts(rounds: &[Activity], now_ms: u64) -> [String; 2] {
             key: "activity",
             unit: "MiB/s".into(),
             shape: Shape::Line,
-            span_ms: span_ms(rounds, now_ms),
+            span_ms: chart_time_range_ms(rounds, now_ms),
             series,
         }
         .html()

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_placement::PoolNeed;
 use wmall_proto::PoolId;
-use wmall_proto::insight::{KeptChunks, KeptFor};
+use wmall_proto::insight::{ChunkKeepReason, KeptChunks};
 
 /// A category of used disk space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -58,7 +58,7 @@ pub struct ByteAccount {
 }
 
 /// The figures from which used disk space is broken down by `ByteKind`.
-pub struct Holdings<'a> {
+pub struct DiskSpaceFigures<'a> {
     pub pools: &'a [(PoolId, PoolNeed)],
     pub kept: &'a KeptChunks,
     /// The bytes of pieces, and of dead records, that the responding disks report.
@@ -70,9 +70,9 @@ pub struct Holdings<'a> {
     pub fenced_by_ms: Option<u64>,
 }
 
-impl Holdings<'_> {
+impl DiskSpaceFigures<'_> {
     /// Sums the disk space of the chunks that are kept for `reason`, across all pools.
-    fn kept_chunks_account(&self, kind: ByteKind, reason: KeptFor) -> ByteAccount {
+    fn kept_chunks_account(&self, kind: ByteKind, reason: ChunkKeepReason) -> ByteAccount {
         let mut account = ByteAccount {
             kind,
             bytes: 0,
@@ -89,7 +89,7 @@ impl Holdings<'_> {
 
         account
             .deleted_by_ms
-            .take_if(|_| reason == KeptFor::OldVersion || self.fenced_by_ms.is_none());
+            .take_if(|_| reason == ChunkKeepReason::OldVersion || self.fenced_by_ms.is_none());
         account
     }
 
@@ -115,10 +115,10 @@ impl Holdings<'_> {
         let mut all = vec![
             plain(ByteKind::Live, live),
             plain(ByteKind::Redundancy, redundancy),
-            self.kept_chunks_account(ByteKind::OldVersions, KeptFor::OldVersion),
-            self.kept_chunks_account(ByteKind::Removed, KeptFor::Undelete),
-            self.kept_chunks_account(ByteKind::Staged, KeptFor::Upload),
-            self.kept_chunks_account(ByteKind::AwaitingDeletion, KeptFor::Deletion),
+            self.kept_chunks_account(ByteKind::OldVersions, ChunkKeepReason::OldVersion),
+            self.kept_chunks_account(ByteKind::Removed, ChunkKeepReason::Undelete),
+            self.kept_chunks_account(ByteKind::Staged, ChunkKeepReason::Upload),
+            self.kept_chunks_account(ByteKind::AwaitingDeletion, ChunkKeepReason::Deletion),
         ];
 
         let [pieces, dead] = [self.piece_bytes, self.dead_bytes]

@@ -4,17 +4,17 @@ use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::health::{MEMBER_SILENT_MS, UNREACHABLE_CALLS};
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 
-type Codes = &'static [&'static str];
+type FindingCodes = &'static [&'static str];
 
-const HARDWARE: Codes = &[
+const HARDWARE_FINDINGS: FindingCodes = &[
     "NODES_DOWN",
     "DISKS_FAILED",
     "DISKS_QUARANTINED",
     "NODES_IN_MAINTENANCE",
 ];
-const CHUNKS: Codes = &["CHUNKS_UNAVAILABLE", "CHUNKS_IN_DANGER", "CHUNKS_DEGRADED"];
-const FULL: Codes = &["CAPACITY_FULL", "CAPACITY_DANGER", "CAPACITY_WARNING"];
-const STORE_FAILS: Codes = &[
+const CHUNK_FINDINGS: FindingCodes = &["CHUNKS_UNAVAILABLE", "CHUNKS_IN_DANGER", "CHUNKS_DEGRADED"];
+const CAPACITY_FINDINGS: FindingCodes = &["CAPACITY_FULL", "CAPACITY_DANGER", "CAPACITY_WARNING"];
+const STORE_FAILURE_FINDINGS: FindingCodes = &[
     "WRITES_REFUSED",
     "WRITES_FENCED",
     "WRITES_WAIT",
@@ -22,7 +22,7 @@ const STORE_FAILS: Codes = &[
     "CAPACITY_FULL",
     "CHUNKS_UNAVAILABLE",
 ];
-const VALIDATORS: Codes = &[
+const VALIDATOR_FINDINGS: FindingCodes = &[
     "CHAIN_FORKED",
     "VALIDATOR_DIVERGED",
     "VALIDATOR_OUTDATED",
@@ -33,9 +33,9 @@ const VALIDATORS: Codes = &[
 
 /// Pairs of consequences and their possible causes. The first cause that applies is used.
 /// `CHUNKS_LOST` has no cause, so that data loss always pages the operator.
-pub(crate) const CAUSES: &[(Codes, Codes)] = &[
-    (CHUNKS, HARDWARE),
-    (CHUNKS, &["DELETION_HELD", "CHUNKS_LOST"]),
+pub(crate) const CAUSES: &[(FindingCodes, FindingCodes)] = &[
+    (CHUNK_FINDINGS, HARDWARE_FINDINGS),
+    (CHUNK_FINDINGS, &["DELETION_HELD", "CHUNKS_LOST"]),
     (&["CHUNKS_IN_DANGER"], &["CHUNKS_UNAVAILABLE"]),
     (
         &["CHUNKS_DEGRADED"],
@@ -51,13 +51,13 @@ pub(crate) const CAUSES: &[(Codes, Codes)] = &[
             "CAPACITY_AFTER_LOSS",
             "SITE_CRITICAL",
         ],
-        HARDWARE,
+        HARDWARE_FINDINGS,
     ),
     (&["WRITES_REFUSED"], &["WRITES_FENCED", "DISKS_READ_ONLY"]),
-    (FULL, HARDWARE),
+    (CAPACITY_FINDINGS, HARDWARE_FINDINGS),
     (
         &["DISKS_READ_ONLY", "CAPACITY_AFTER_LOSS", "REPAIR_STUCK"],
-        FULL,
+        CAPACITY_FINDINGS,
     ),
     (
         &["ACCESS_HELD", "WRITES_WAIT", "ARCHIVE_GAP", "MIRROR_BEHIND"],
@@ -70,19 +70,19 @@ pub(crate) const CAUSES: &[(Codes, Codes)] = &[
     (&["SCRUB_OVERDUE"], &["DISK_SLOW"]),
     (
         &["GATEWAY_FAILING", "ARCHIVE_FAILS", "MOVE_STALLED"],
-        STORE_FAILS,
+        STORE_FAILURE_FINDINGS,
     ),
     (&["GATEWAY_FAILING"], &["ACCESS_HELD", "CHUNKS_LOST"]),
-    (&["ARCHIVE_WEAK"], CHUNKS),
+    (&["ARCHIVE_WEAK"], CHUNK_FINDINGS),
     (&["CHAIN_WAITS"], &["ARCHIVE_FAILS", "ARCHIVE_GAP"]),
-    (&["CHAIN_STOPPED", "CHAIN_AT_RISK"], VALIDATORS),
+    (&["CHAIN_STOPPED", "CHAIN_AT_RISK"], VALIDATOR_FINDINGS),
     (&["CHAIN_STOPPED"], &["CHAIN_WAITS"]),
     (&["SCHEDULE_LAGS"], &["CHAIN_STOPPED", "CHAIN_WAITS"]),
 ];
 
 /// Returns the findings that could explain `code` in this state, the most likely first.
 pub(crate) fn possible_causes(code: &str, status: &ClusterStatus) -> Vec<&'static str> {
-    if FULL.contains(&code) && is_as_full_with_all_disks(status) {
+    if CAPACITY_FINDINGS.contains(&code) && is_as_full_with_all_disks(status) {
         return Vec::new();
     }
 
@@ -91,7 +91,9 @@ pub(crate) fn possible_causes(code: &str, status: &ClusterStatus) -> Vec<&'stati
         .filter(|(consequences, _)| consequences.contains(&code));
     let causes = rows.flat_map(|(_, causes)| causes.iter().copied());
     causes
-        .filter(|cause| !HARDWARE.contains(cause) || hardware_explains(cause, code, status))
+        .filter(|cause| {
+            !HARDWARE_FINDINGS.contains(cause) || hardware_explains(cause, code, status)
+        })
         .collect()
 }
 
@@ -100,7 +102,8 @@ pub(crate) fn possible_causes(code: &str, status: &ClusterStatus) -> Vec<&'stati
 fn unavailable_slots(cause: &str, status: &ClusterStatus) -> Option<u64> {
     let is_away =
         |node: &NodeStatus| cause != "NODES_IN_MAINTENANCE" || node.state != NodeState::Up;
-    let away = disks(status).filter(|(node, disk)| concerns(cause, node, disk) && is_away(node));
+    let away = disks(status)
+        .filter(|(node, disk)| finding_applies_to_disk(cause, node, disk) && is_away(node));
     away.map(|(_, disk)| disk.slots).reduce(u64::saturating_add)
 }
 
@@ -111,13 +114,13 @@ fn unavailable_slots(cause: &str, status: &ClusterStatus) -> Option<u64> {
 /// hardware failure is present.
 fn hardware_explains(cause: &str, code: &str, status: &ClusterStatus) -> bool {
     let failures = || {
-        HARDWARE
+        HARDWARE_FINDINGS
             .iter()
             .filter_map(|other| unavailable_slots(other, status))
             .count()
     };
     match unavailable_slots(cause, status) {
-        Some(0) if CHUNKS.contains(&code) => status.repair.moving > 0 && failures() == 1,
+        Some(0) if CHUNK_FINDINGS.contains(&code) => status.repair.moving > 0 && failures() == 1,
         Some(0) => code != "WRITES_REFUSED",
         slots => slots.is_some(),
     }
@@ -147,7 +150,7 @@ pub(crate) fn disks(status: &ClusterStatus) -> impl Iterator<Item = (&NodeStatus
 }
 
 /// Whether the finding `code` applies to this disk or its node.
-fn concerns(code: &str, node: &NodeStatus, disk: &DiskStatus) -> bool {
+fn finding_applies_to_disk(code: &str, node: &NodeStatus, disk: &DiskStatus) -> bool {
     let is_up = node.state == NodeState::Up;
     match code {
         "NODES_DOWN" => !is_up && node.maintenance_until_ms.is_none(),
@@ -158,15 +161,15 @@ fn concerns(code: &str, node: &NodeStatus, disk: &DiskStatus) -> bool {
         "DISKS_READ_ONLY" => is_up && node.silent_ms.is_some() && !disk.writable && !disk.failed,
         "LAYOUT_WAITING" => node.waiting_zone.is_some() || disk.waiting_weight.is_some(),
         _ => {
-            (CHUNKS.contains(&code) || code == "CHUNKS_LOST")
+            (CHUNK_FINDINGS.contains(&code) || code == "CHUNKS_LOST")
                 && disk.dirty_groups + disk.tickets > 0
         }
     }
 }
 
 /// Returns the nodes, or the disks as `NODE/DISK`, that a finding of the store concerns.
-pub(crate) fn subjects(code: &str, status: &ClusterStatus) -> Vec<String> {
-    let concerned = disks(status).filter(|(node, disk)| concerns(code, node, disk));
+pub(crate) fn affected_nodes_and_disks(code: &str, status: &ClusterStatus) -> Vec<String> {
+    let concerned = disks(status).filter(|(node, disk)| finding_applies_to_disk(code, node, disk));
     let mut names: Vec<String> = match code {
         "MEMBERS_SILENT" => {
             let silent = status

@@ -51,7 +51,7 @@ fn subjects(code: &str, survey: &Survey) -> Vec<String> {
     let down = survey.gateways.iter().filter(|gateway| gateway.is_down());
     match code {
         "GATEWAYS_DOWN" => down.map(|gateway| gateway.name.to_string()).collect(),
-        _ => causes::subjects(code, &survey.status),
+        _ => causes::affected_nodes_and_disks(code, &survey.status),
     }
 }
 

@@ -10,7 +10,7 @@ use wmall_proto::{DiskId, Pool, Scheme};
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
 /// Returns the disk space that a scheme needs for each byte of content.
-pub(crate) fn overhead(scheme: Scheme) -> f64 {
+pub(crate) fn stored_bytes_per_content_byte(scheme: Scheme) -> f64 {
     scheme.width() as f64 / scheme.needed() as f64
 }
 
@@ -34,7 +34,7 @@ impl PoolFacts {
     }
 
     /// Returns the share of the pool's pieces that a disk holds.
-    pub(crate) fn share(&self, disk: DiskId) -> f64 {
+    pub(crate) fn fraction_on_disk(&self, disk: DiskId) -> f64 {
         let total_slots = self.pool.scheme.width() << self.pool.pg_bits;
         self.slots
             .get(&disk)
@@ -53,7 +53,7 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    pub(crate) fn spaces(&self) -> Vec<DiskSpace> {
+    pub(crate) fn disk_spaces(&self) -> Vec<DiskSpace> {
         self.disks.values().cloned().collect()
     }
 
@@ -66,7 +66,8 @@ impl Inventory {
             .zip(self.growth_shares())
             .map(|(facts, share)| PoolNeed {
                 bytes: facts.bytes
-                    + (more_bytes.min(Trend::MAX_BYTES) * share / overhead(facts.pool.scheme))
+                    + (more_bytes.min(Trend::MAX_BYTES) * share
+                        / stored_bytes_per_content_byte(facts.pool.scheme))
                         as u64,
                 ..facts.need()
             });
@@ -85,7 +86,7 @@ impl Inventory {
             } else {
                 facts.bytes as f64
             };
-            bytes * overhead(facts.pool.scheme)
+            bytes * stored_bytes_per_content_byte(facts.pool.scheme)
         };
 
         let sum: f64 = self.pools.iter().map(weight).sum();

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_placement::{
     Candidate, DiskFact, DiskSpace, DiskState, Snapshot, Space, capacity, live_bytes,
-    running_capacity, settle,
+    running_capacity, simulate_all_moves,
 };
 use wmall_proto::capacity::PlannedCapacity;
 use wmall_proto::chunk::PieceState;
@@ -14,7 +14,7 @@ use wmall_proto::layout::MAX_WEIGHT;
 use wmall_proto::lifecycle::MovePlan;
 use wmall_proto::{DiskId, ErrorCode, NodeName, PoolId, PoolName, RpcError, ZoneName};
 
-use crate::inventory::{Inventory, PoolFacts, overhead};
+use crate::inventory::{Inventory, PoolFacts, stored_bytes_per_content_byte};
 use crate::purchase::reserved_bytes;
 use crate::scenario::{Growth, Horizon, Scenario};
 use crate::usage::Parts;
@@ -254,7 +254,7 @@ impl SimulatedCluster {
             new.extend((0..disks.count).map(|_| (disks.place.clone(), zone.clone(), disks.bytes)));
         }
 
-        let present = self.inventory.spaces();
+        let present = self.inventory.disk_spaces();
         let all_bytes: f64 = present.iter().map(|disk| disk.max_bytes as f64).sum();
         let all_weight: f64 = self
             .snapshot
@@ -300,7 +300,8 @@ impl SimulatedCluster {
     /// Moves a bucket's content, and its growth, to another pool.
     fn move_bucket(&mut self, measured: &MeasuredMove) -> Result<(), RpcError> {
         let to = self.pool(Some(&measured.to))?;
-        to.bytes += (measured.size.needed_bytes as f64 / overhead(to.pool.scheme)) as u64;
+        to.bytes += (measured.size.needed_bytes as f64
+            / stored_bytes_per_content_byte(to.pool.scheme)) as u64;
         let to = to.pool.id;
         self.transfers.reencoded_bytes += measured.size.needed_bytes;
 
@@ -316,9 +317,9 @@ impl SimulatedCluster {
         for facts in sources {
             let bytes = facts
                 .bytes
-                .min((released / overhead(facts.pool.scheme)) as u64);
+                .min((released / stored_bytes_per_content_byte(facts.pool.scheme)) as u64);
             facts.bytes -= bytes;
-            released -= bytes as f64 * overhead(facts.pool.scheme);
+            released -= bytes as f64 * stored_bytes_per_content_byte(facts.pool.scheme);
         }
 
         for facts in &mut self.inventory.pools {
@@ -327,7 +328,9 @@ impl SimulatedCluster {
             if let Some(trend) = &mut self.inventory.trend
                 && change != 0
             {
-                trend.raise(change as f64 * overhead(facts.pool.scheme));
+                trend.add_daily_growth(
+                    change as f64 * stored_bytes_per_content_byte(facts.pool.scheme),
+                );
                 *facts.growth_per_day.get_or_insert(0) += change;
             }
 
@@ -349,7 +352,7 @@ impl SimulatedCluster {
     }
 
     /// Overrides the growth rates of the given pools. The other pools keep their net growth.
-    fn grow(&mut self, rates: &[Growth]) -> Result<(), RpcError> {
+    fn override_growth_rates(&mut self, rates: &[Growth]) -> Result<(), RpcError> {
         if rates.is_empty() {
             return Ok(());
         }
@@ -362,8 +365,9 @@ impl SimulatedCluster {
             .as_ref()
             .map(|trend| trend.net_per_day());
         for (facts, share) in self.inventory.pools.iter_mut().zip(shares) {
-            let estimate =
-                per_day.map(|bytes| (bytes * share / overhead(facts.pool.scheme)) as i64);
+            let estimate = per_day.map(|bytes| {
+                (bytes * share / stored_bytes_per_content_byte(facts.pool.scheme)) as i64
+            });
             facts.growth_per_day = facts.growth_per_day.or(estimate);
         }
 
@@ -374,8 +378,9 @@ impl SimulatedCluster {
 
         let trend = self.inventory.trend.insert(Default::default());
         for facts in &self.inventory.pools {
-            trend.raise(
-                facts.growth_per_day.unwrap_or(0).max(0) as f64 * overhead(facts.pool.scheme),
+            trend.add_daily_growth(
+                facts.growth_per_day.unwrap_or(0).max(0) as f64
+                    * stored_bytes_per_content_byte(facts.pool.scheme),
             );
         }
 
@@ -416,7 +421,8 @@ impl SimulatedCluster {
         }
 
         let too_slow = || out_of_bounds("the plan has too many changes to be computed in time");
-        self.transfers.stuck_slots = settle(&mut settled, has_time).ok_or_else(too_slow)?;
+        self.transfers.stuck_slots =
+            simulate_all_moves(&mut settled, has_time).ok_or_else(too_slow)?;
 
         for facts in &mut self.inventory.pools {
             let groups = self.snapshot.groups.iter().zip(&settled.groups);
@@ -486,11 +492,11 @@ pub fn plan(
     draft.add_disks(scenario)?;
     moves.iter().try_for_each(|one| draft.move_bucket(one))?;
     draft.remove_disks(scenario)?;
-    draft.grow(&scenario.grow)?;
+    draft.override_growth_rates(&scenario.grow)?;
     draft.rebalance(&before, has_time)?;
 
     let inventory = &draft.inventory;
-    let disks = inventory.spaces();
+    let disks = inventory.disk_spaces();
     let pools = inventory.needs_after_growth(0.0);
     let capacity = capacity(&disks, &pools);
     let space = Space {

@@ -39,7 +39,7 @@ impl Purchase {
         until_ms: Option<u64>,
         node_bytes: Option<u64>,
     ) -> Option<Self> {
-        let disks = inventory.spaces();
+        let disks = inventory.disk_spaces();
         let node_bytes = node_bytes.or(median_node_bytes(&disks))?;
         let until_ms = until_ms.unwrap_or(inventory.now_ms + DEFAULT_HORIZON_MS);
         let growth = inventory

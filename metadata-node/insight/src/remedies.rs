@@ -15,7 +15,7 @@ use crate::{tr, words};
 
 /// A remedy such as "restart NODE" is listed once per affected node, disk or job, for at most this
 /// many of them.
-const MAX_REPEATS: usize = 3;
+const MAX_SUBJECTS_PER_REMEDY: usize = 3;
 
 /// One step towards removing a cause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -53,7 +53,7 @@ fn is_in_service(node: &NodeStatus) -> bool {
 }
 
 /// Whether the node is in service, or would be after an undrain.
-fn could_serve(node: &NodeStatus) -> bool {
+fn is_up_with_healthy_disk(node: &NodeStatus) -> bool {
     node.state == NodeState::Up && node.disks.iter().any(is_healthy)
 }
 
@@ -62,8 +62,9 @@ fn could_serve(node: &NodeStatus) -> bool {
 /// `lacks_only_nodes` means that the cluster needs more nodes rather than more space. Drained disks
 /// of a node that is already in service do not help then, and are skipped.
 fn undrain_remedies(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
-    let helps =
-        |node: &&NodeStatus| could_serve(node) && !(lacks_only_nodes && is_in_service(node));
+    let helps = |node: &&NodeStatus| {
+        is_up_with_healthy_disk(node) && !(lacks_only_nodes && is_in_service(node))
+    };
 
     let mut all = Vec::new();
     for node in status.nodes.iter().filter(helps) {
@@ -89,7 +90,10 @@ fn undrain_remedies(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remed
             format!("wmall {kind} undrain {name}"),
         )
     };
-    all.into_iter().take(MAX_REPEATS).map(undrain).collect()
+    all.into_iter()
+        .take(MAX_SUBJECTS_PER_REMEDY)
+        .map(undrain)
+        .collect()
 }
 
 /// Whether repair would find too few nodes if the unresponsive ones stayed away.
@@ -128,7 +132,7 @@ fn general_advice(finding: &Finding) -> Remedy {
 /// Returns the steps that address the cause itself.
 fn direct_remedies(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> {
     let each = |step: &dyn Fn(&String) -> Remedy| {
-        Vec::from_iter(subjects.iter().take(MAX_REPEATS).map(step))
+        Vec::from_iter(subjects.iter().take(MAX_SUBJECTS_PER_REMEDY).map(step))
     };
     let start = |role: &str| {
         each(&|name| {
@@ -206,7 +210,7 @@ fn direct_remedies(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec
                     format!("wmall job resume {}", job.number),
                 )
             });
-            resume.take(MAX_REPEATS).collect()
+            resume.take(MAX_SUBJECTS_PER_REMEDY).collect()
         }
         "DELETION_HELD" | "ACCESS_HELD" => {
             let review = command_remedy(
@@ -252,12 +256,12 @@ fn direct_remedies(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec
 
 /// Returns the ways to get more space, or more nodes.
 fn capacity_remedies(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
-    const WORTH_WAITING_PPM: u64 = 20_000;
+    const MIN_RECLAIMABLE_PPM: u64 = 20_000;
     let capacity = &status.capacity;
     let unlisted_ppm = capacity.held_ppm.saturating_sub(capacity.overall_ppm);
     let freed_ppm = unlisted_ppm + capacity.share_ppm(status.condemned_bytes + capacity.dead_bytes);
 
-    let wait = (is_full && freed_ppm >= WORTH_WAITING_PPM).then(|| {
+    let wait = (is_full && freed_ppm >= MIN_RECLAIMABLE_PPM).then(|| {
         command_remedy(
             tr!(
                 "At least {} of the ratio awaits deletion or compaction; see when",
@@ -290,7 +294,7 @@ fn capacity_remedies(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
 
 /// Returns the steps that resume halted repairs. Every metadata node needs the setting, because any
 /// of them may become the leader during the repair.
-fn override_halt(status: &ClusterStatus) -> [Remedy; 2] {
+fn override_halt_remedies(status: &ClusterStatus) -> [Remedy; 2] {
     let commands = status
         .members
         .iter()
@@ -336,11 +340,11 @@ pub(crate) fn remedies(
     let has_own_plan = matches!(cause.code, "CAPACITY_SOON" | "CAPACITY_AFTER_LOSS");
     let must_buy = needs_space
         && !has_own_plan
-        && (is_full || steps.is_empty() || has_too_few_nodes(survey, could_serve));
+        && (is_full || steps.is_empty() || has_too_few_nodes(survey, is_up_with_healthy_disk));
     steps.extend(direct_remedies(survey, cause, subjects));
 
     if has(&["REPAIR_HALTED"]) {
-        steps.extend(override_halt(status));
+        steps.extend(override_halt_remedies(status));
     }
     if must_buy {
         steps.extend(capacity_remedies(status, is_full));
@@ -352,7 +356,7 @@ pub(crate) fn remedies(
     // Normally only the root cause gets remedies. These findings also show their general advice
     // when they are consequences, because it has a step or a warning that the cause's remedies
     // lack.
-    const OWN_ADVICE: [&str; 5] = [
+    const FINDINGS_WITH_OWN_ADVICE: [&str; 5] = [
         "WRITES_WAIT",
         "ARCHIVE_GAP",
         "CHAIN_WAITS",
@@ -361,7 +365,7 @@ pub(crate) fn remedies(
     ];
     let with_advice = consequences
         .iter()
-        .filter(|one| OWN_ADVICE.contains(&one.code));
+        .filter(|one| FINDINGS_WITH_OWN_ADVICE.contains(&one.code));
     steps.extend(with_advice.map(|one| general_advice(one)));
     steps
 }

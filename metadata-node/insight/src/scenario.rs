@@ -10,13 +10,13 @@ use crate::tr;
 
 /// `NxBYTES@PLACE`: new nodes in a zone, or new disks in a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hardware<Place> {
+pub struct NewHardware<Place> {
     pub count: u32,
     pub bytes: u64,
     pub place: Place,
 }
 
-impl<Place: FromStr> FromStr for Hardware<Place> {
+impl<Place: FromStr> FromStr for NewHardware<Place> {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -136,8 +136,8 @@ impl FromStr for Horizon {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Scenario {
-    pub add: Vec<Hardware<ZoneName>>,
-    pub add_disks: Vec<Hardware<NodeName>>,
+    pub add: Vec<NewHardware<ZoneName>>,
+    pub add_disks: Vec<NewHardware<NodeName>>,
     /// Nodes, or disks as `NODE/DISK`, that are drained.
     pub remove: Vec<String>,
     /// Nodes or disks that fail for good.

@@ -33,7 +33,7 @@ fn or_dash(text: Option<String>) -> String {
 }
 
 /// Builds a table with `first_columns` followed by the columns of `Fill`.
-fn fill_table<'a>(
+fn usage_table<'a>(
     first_columns: &str,
     rows: impl Iterator<Item = (Vec<String>, &'a Fill)>,
 ) -> Table {
@@ -70,11 +70,11 @@ pub fn pools(parts: &Parts) -> Table {
             &pool.fill,
         )
     });
-    fill_table(word("pool|scheme"), rows)
+    usage_table(word("pool|scheme"), rows)
 }
 
 pub fn zones(parts: &Parts) -> Table {
-    fill_table(
+    usage_table(
         word("zone"),
         parts
             .zones
@@ -94,7 +94,7 @@ pub fn disks(parts: &Parts, limit: usize) -> Table {
         };
         (vec![name, disk.zone.to_string()], &disk.fill)
     });
-    fill_table(word("disk|zone"), rows)
+    usage_table(word("disk|zone"), rows)
 }
 
 pub fn accounts(all: &[ByteAccount]) -> Table {
@@ -264,7 +264,7 @@ pub fn mirrors(all: &[MirrorLag]) -> Table {
 }
 
 /// Describes what a plan would lose, and which slots could not move.
-pub fn harms(transfers: &Transfers) -> Vec<String> {
+pub fn describe_plan_losses(transfers: &Transfers) -> Vec<String> {
     let lost = (transfers.lost_bytes > 0).then(|| {
         tr!(
             "About {} of content would be lost.",
@@ -281,7 +281,7 @@ pub fn harms(transfers: &Transfers) -> Vec<String> {
 }
 
 /// Describes what a plan would copy, and what it assumes.
-pub fn effects(transfers: &Transfers) -> Vec<String> {
+pub fn describe_plan_effects(transfers: &Transfers) -> Vec<String> {
     let pools = transfers
         .rebalanced_bytes
         .iter()

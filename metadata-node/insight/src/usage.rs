@@ -11,11 +11,11 @@ use wmall_proto::pool::{Bucket, BucketRules, Pool};
 use wmall_proto::{BucketName, NodeName, PoolName, Scheme, ZoneName};
 
 use crate::accounts::ByteAccount;
-use crate::inventory::{Inventory, PoolFacts, overhead};
+use crate::inventory::{Inventory, PoolFacts, stored_bytes_per_content_byte};
 use crate::purchase::Purchase;
 
-const ALARM: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
-const WRITES_STOP: f64 = CapacityLevel::WRITES_STOP_PPM as f64 / 1e6;
+const ALARM_FILL_RATIO: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
+const WRITES_STOP_FILL_RATIO: f64 = CapacityLevel::WRITES_STOP_PPM as f64 / 1e6;
 
 /// How full something is. A pool counts bytes of content; a zone or a disk counts disk space.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -175,16 +175,16 @@ pub struct Usage {
 
 /// The used and usable space of a disk, zone or pool, and its share of the cluster's growth.
 #[derive(Clone, Copy, Default)]
-struct Volume {
+struct SpaceAndGrowth {
     used: u64,
     room: u64,
     share: f64,
 }
 
-impl Volume {
+impl SpaceAndGrowth {
     fn fill(self, inventory: &Inventory) -> Fill {
         let trend = inventory.trend.as_ref();
-        let left = self.room as f64 * ALARM - self.used as f64;
+        let left = self.room as f64 * ALARM_FILL_RATIO - self.used as f64;
         let alarm_in_ms = match self.room {
             0 => None,
             _ if left <= 0.0 => Some(0),
@@ -215,19 +215,21 @@ fn pool_usage(
     let room = usable_bytes(disks, scheme);
 
     // Writes stop at the cluster's limit, or when the first of the pool's disks is full.
-    let cluster_limit = room.min(report.total_bytes) as f64 * WRITES_STOP - used as f64;
+    let cluster_limit = room.min(report.total_bytes) as f64 * WRITES_STOP_FILL_RATIO - used as f64;
     let holders = inventory
         .disks
         .iter()
-        .filter(|(id, disk)| disk.counts && facts.share(**id) > 0.0);
-    let disk_limits = holders
-        .map(|(id, disk)| disk.room().saturating_sub(disk.used_bytes) as f64 / facts.share(*id));
+        .filter(|(id, disk)| disk.counts && facts.fraction_on_disk(**id) > 0.0);
+    let disk_limits = holders.map(|(id, disk)| {
+        disk.room().saturating_sub(disk.used_bytes) as f64 / facts.fraction_on_disk(*id)
+    });
 
     let fill = Fill {
         used_bytes: facts.bytes,
-        writable_bytes: (disk_limits.fold(cluster_limit, f64::min) / overhead(scheme)) as u64,
+        writable_bytes: (disk_limits.fold(cluster_limit, f64::min)
+            / stored_bytes_per_content_byte(scheme)) as u64,
         growth_per_day: facts.growth_per_day,
-        ..Volume {
+        ..SpaceAndGrowth {
             used: used.max(1),
             room,
             share: 1.0,
@@ -246,20 +248,20 @@ impl Parts {
     /// Computes the usage of each pool, zone and disk. `until_ms` and `node_bytes` are the date and
     /// the node size for the advice on nodes to add.
     pub fn of(inventory: &Inventory, until_ms: Option<u64>, node_bytes: Option<u64>) -> Self {
-        let spaces = inventory.spaces();
+        let spaces = inventory.disk_spaces();
         let report = running_capacity(&spaces, &inventory.needs_after_growth(0.0));
         let shares = inventory.growth_shares();
 
-        let mut zones = BTreeMap::<&ZoneName, Volume>::new();
+        let mut zones = BTreeMap::<&ZoneName, SpaceAndGrowth>::new();
         let mut disks = Vec::new();
         for (id, disk) in &inventory.disks {
             let share = inventory
                 .pools
                 .iter()
                 .zip(&shares)
-                .map(|(facts, share)| share * facts.share(*id))
+                .map(|(facts, share)| share * facts.fraction_on_disk(*id))
                 .sum();
-            let volume = Volume {
+            let volume = SpaceAndGrowth {
                 used: disk.used_bytes.min(disk.room()),
                 room: disk.room(),
                 share,

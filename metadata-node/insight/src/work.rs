@@ -9,8 +9,8 @@ use wmall_proto::grade::Grade;
 use wmall_proto::job::JobView;
 use wmall_proto::{BucketName, ObjectName};
 
-const MAX_BUCKETS: usize = 100;
-const MAX_RANGES: usize = 20;
+const MAX_ENDANGERED_BUCKETS: usize = 100;
+const MAX_HEIGHT_RANGES: usize = 20;
 
 /// The load during one interval. Rates of data are in bytes per second, for all data nodes together.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -51,7 +51,7 @@ pub struct LoadReading {
 impl Activity {
     /// Fills in the time, data growth, request rate and latencies, from the metadata node's
     /// counters at the start (`old`) and the end (`new`) of the interval.
-    pub fn between(self, old: &LoadReading, new: &LoadReading) -> Self {
+    pub fn with_load_between(self, old: &LoadReading, new: &LoadReading) -> Self {
         let seconds = new.at_ms.saturating_sub(old.at_ms).max(1) as f64 / 1e3;
         let requests = new.requests.saturating_sub(old.requests);
         let micros = new.request_micros.saturating_sub(old.request_micros);
@@ -88,21 +88,21 @@ pub struct EndangeredTally(BTreeMap<Option<BucketName>, Endangered>);
 
 /// Returns the first and last block height in an object, if it is a segment or tail of a chain's
 /// archive.
-fn heights_of((bucket, name): &(BucketName, ObjectName)) -> Option<(u64, u64)> {
+fn archived_height_range((bucket, name): &(BucketName, ObjectName)) -> Option<(u64, u64)> {
     let long = bucket.as_str().trim_end_matches("-short").parse().ok()?;
     let name: ArchiveName = name.as_str().parse().ok()?;
     (is_long_bucket(&long) && matches!(name.kind, Kind::Segment | Kind::Tail))
         .then_some((name.first.0, name.last.0))
 }
 
-/// Inserts a range and merges overlapping or adjacent ranges. Ranges beyond `MAX_RANGES` are merged
+/// Inserts a range and merges overlapping or adjacent ranges. Ranges beyond `MAX_HEIGHT_RANGES` are merged
 /// into the last range.
 fn add_range(ranges: &mut Vec<(u64, u64)>, new: (u64, u64)) {
     ranges.push(new);
     ranges.sort_unstable();
 
     for (first, last) in std::mem::take(ranges) {
-        let is_full = ranges.len() == MAX_RANGES;
+        let is_full = ranges.len() == MAX_HEIGHT_RANGES;
         match ranges.last_mut() {
             Some((_, end)) if is_full || first <= end.saturating_add(1) => *end = last.max(*end),
             _ => ranges.push((first, last)),
@@ -112,7 +112,7 @@ fn add_range(ranges: &mut Vec<(u64, u64)>, new: (u64, u64)) {
 
 impl EndangeredTally {
     pub fn add(&mut self, object: Option<(BucketName, ObjectName)>, bytes: u64, grade: Grade) {
-        let heights = object.as_ref().and_then(heights_of);
+        let heights = object.as_ref().and_then(archived_height_range);
         let bucket = object.map(|(bucket, _)| bucket);
         let entry = self.0.entry(bucket.clone()).or_insert(Endangered {
             bucket,
@@ -130,12 +130,12 @@ impl EndangeredTally {
         }
     }
 
-    /// Returns up to `MAX_BUCKETS` buckets, those with the worst redundancy grade first. Within a
+    /// Returns up to `MAX_ENDANGERED_BUCKETS` buckets, those with the worst redundancy grade first. Within a
     /// grade, buckets with archived blocks come first, and then those with more endangered bytes.
     pub fn finish(self) -> Vec<Endangered> {
         let mut all = Vec::from_iter(self.0.into_values());
         all.sort_by_key(|one| std::cmp::Reverse((one.grade, !one.heights.is_empty(), one.bytes)));
-        all.truncate(MAX_BUCKETS);
+        all.truncate(MAX_ENDANGERED_BUCKETS);
         all
     }
 }

@@ -35,7 +35,7 @@ pub(crate) fn charged_bytes(bytes: u64, all: u64) -> u64 {
 
 /// Returns whether a slot of `bytes` fits in `part` of a budget of `all` bytes. A slot always fits if nothing
 /// is in flight.
-pub(crate) fn fits(in_flight: u64, bytes: u64, part: u64, all: u64) -> bool {
+pub(crate) fn fits_in_budget(in_flight: u64, bytes: u64, part: u64, all: u64) -> bool {
     in_flight == 0 || in_flight.saturating_add(charged_bytes(bytes, all)) <= part
 }
 
@@ -64,7 +64,7 @@ impl BudgetShare {
     }
 
     /// Returns this share of a budget of `all`.
-    pub(crate) fn take(self, all: u64) -> u64 {
+    pub(crate) fn portion_of(self, all: u64) -> u64 {
         match self {
             Self::Half => all.div_ceil(2),
             Self::MostOfIt => all - all / 4,

@@ -64,7 +64,7 @@ pub fn live_bytes(pools: &[PoolNeed]) -> u64 {
 
 /// Returns the needed bytes divided by the usable capacity, in parts per million. Uses the metadata's totals
 /// plus dead bytes, not the usage that disks report.
-pub(crate) fn overall_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
+pub(crate) fn needed_capacity_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
     let room = UsableSpace::of(counting, pools);
     let dead = room.capped_sum(counting, |d| d.dead_bytes);
     to_ppm(live_bytes(pools).saturating_add(dead), room.total_bytes)
@@ -95,7 +95,7 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
         held_ppm: held,
         fullest_ppm: fullest.map_or(0, |d| fill(&d)),
         fullest_disk: fullest.map(|d| format!("{}/{}", d.node, d.disk)),
-        level: level_of(&counting, pools, overall, held),
+        level: cluster_capacity_level(&counting, pools, overall, held),
         needed_bytes,
         dead_bytes,
         total_bytes: room.total_bytes,
@@ -103,8 +103,12 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
             .iter()
             .map(|d| d.max_bytes)
             .fold(0, u64::saturating_add),
-        without_largest_node: largest_loss(&counting, pools, needed_bytes, |d| d.node.to_string()),
-        without_largest_zone: largest_loss(&counting, pools, needed_bytes, |d| d.zone.to_string()),
+        without_largest_node: ratio_without_largest_domain(&counting, pools, needed_bytes, |d| {
+            d.node.to_string()
+        }),
+        without_largest_zone: ratio_without_largest_domain(&counting, pools, needed_bytes, |d| {
+            d.zone.to_string()
+        }),
     }
 }
 
@@ -129,7 +133,7 @@ pub fn usable_bytes(disks: &[DiskSpace], scheme: Scheme) -> u64 {
 
 /// Maps the two ratios to a capacity level. If a scheme does not fit on the nodes that are up, the level is
 /// at least `Danger`, but that alone does not stop writes, which can still reach a quorum.
-fn level(overall: u64, held: u64) -> CapacityLevel {
+fn level_for_ratios(overall: u64, held: u64) -> CapacityLevel {
     if overall < CapacityReport::NO_ROOM_PPM {
         return CapacityLevel::of(overall.max(held));
     }
@@ -142,8 +146,13 @@ fn level(overall: u64, held: u64) -> CapacityLevel {
 /// cluster look full, although writes could go on if that node were missing. So when the level
 /// would stop writes, it is recomputed without each such indispensable node in turn, and the lowest
 /// result is returned.
-fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -> CapacityLevel {
-    let all = level(overall, held);
+fn cluster_capacity_level(
+    disks: &[&DiskSpace],
+    pools: &[PoolNeed],
+    overall: u64,
+    held: u64,
+) -> CapacityLevel {
+    let all = level_for_ratios(overall, held);
     if all < CapacityLevel::WritesStopped {
         return all;
     }
@@ -164,7 +173,7 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
             zones.remove(zone);
         }
 
-        let fits = pools.iter().all(|p| fits(&zones, p.scheme.width(), 1));
+        let fits = pools.iter().all(|p| slots_fit(&zones, p.scheme.width(), 1));
         zones.entry(zone).or_default().insert(node, room);
 
         let left: Vec<&DiskSpace> = match fits {
@@ -172,7 +181,10 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
             false => disks.iter().copied().filter(|d| d.node != *node).collect(),
         };
         if !left.is_empty() {
-            least = least.min(level(CapacityReport::NO_ROOM_PPM, reported_fill_ppm(&left)));
+            least = least.min(level_for_ratios(
+                CapacityReport::NO_ROOM_PPM,
+                reported_fill_ppm(&left),
+            ));
         }
     }
     least
@@ -202,7 +214,7 @@ pub fn to_ppm(needed: u64, total: u64) -> u64 {
 }
 
 /// Returns the ratio that would result from losing the largest node or zone, as selected by `domain`.
-fn largest_loss(
+fn ratio_without_largest_domain(
     disks: &[&DiskSpace],
     pools: &[PoolNeed],
     needed: u64,
@@ -338,7 +350,7 @@ fn max_bytes_per_slot(zones: &SpaceByZone<'_>, width: usize) -> u128 {
     let mut high = u128::from(u64::MAX);
     while low < high {
         let middle = (low + high).div_ceil(2);
-        if fits(zones, width, middle) {
+        if slots_fit(zones, width, middle) {
             low = middle
         } else {
             high = middle - 1
@@ -348,7 +360,7 @@ fn max_bytes_per_slot(zones: &SpaceByZone<'_>, width: usize) -> u128 {
 }
 
 /// Returns whether `width` slots of `n` bytes each fit under the zone rule.
-fn fits(zones: &SpaceByZone<'_>, width: usize, n: u128) -> bool {
+fn slots_fit(zones: &SpaceByZone<'_>, width: usize, n: u128) -> bool {
     let per_zone = ZoneRule::new(width, zones.len()).per_zone as u128;
     let of_zone = |nodes: &BTreeMap<&NodeName, u64>| {
         let nodes: u128 = nodes.values().map(|&room| u128::from(room).min(n)).sum();

@@ -22,7 +22,7 @@ pub struct DrainPreview {
 }
 
 /// Maximum number of planning rounds. Several are needed, because a replica set moves one slot per round.
-const MAX_ROUNDS: usize = 64;
+const MAX_PLANNING_ROUNDS: usize = 64;
 
 /// Simulates draining `disks` to completion with an unlimited budget. Slots that remain on the disks have no
 /// possible destination, and would be stuck in a real drain too.
@@ -62,7 +62,7 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
         together_ms: 0,
         override_halt: true,
     };
-    for _ in 0..MAX_ROUNDS {
+    for _ in 0..MAX_PLANNING_ROUNDS {
         let plan = plan_repairs(&drained, &policy, &all);
         // Rebalancing comes afterwards and is not part of the drain.
         let moves = plan.moves.iter().filter(|m| m.reason != Reason::Balance);

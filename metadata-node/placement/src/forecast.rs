@@ -13,7 +13,7 @@ use wmall_proto::capacity::{
 };
 use wmall_proto::{NodeName, ZoneName};
 
-use crate::capacity::{DiskSpace, PoolNeed, overall_ppm};
+use crate::capacity::{DiskSpace, PoolNeed, needed_capacity_ppm};
 use crate::savings::{DAY_MS, Savings};
 
 /// Maximum number of samples used per window, because the number of pairs is quadratic.
@@ -21,7 +21,7 @@ const MAX_SAMPLES: usize = 200;
 /// Minimum number of samples needed for a forecast.
 const MIN_SAMPLES: usize = 4;
 /// Maximum number of additional nodes that a forecast recommends.
-const MAX_PEERS: u32 = 1000;
+const MAX_NODES_TO_ADD: u32 = 1000;
 
 /// The cluster's current capacity and usage, as input to a forecast.
 #[derive(Debug, Clone, Copy)]
@@ -75,8 +75,8 @@ impl Trend {
     /// Estimates the trend. Returns `None` if there are too few samples.
     pub fn of(samples: &[UsageSample], savings: &Savings) -> Option<Self> {
         let last = samples.last().filter(|_| samples.len() >= MIN_SAMPLES)?;
-        let [long, short] =
-            [30 * DAY_MS, 7 * DAY_MS].map(|days| slopes(samples, last.at_ms.saturating_sub(days)));
+        let [long, short] = [30 * DAY_MS, 7 * DAY_MS]
+            .map(|days| pairwise_growth_rates(samples, last.at_ms.saturating_sub(days)));
         let p50 = percentile(&long, 50)?;
         let p90 = percentile(&long, 90)?.max(percentile(&short, 90).unwrap_or(p50));
 
@@ -100,7 +100,7 @@ impl Trend {
     }
 
     /// Increases the growth rate by `per_day` bytes per day.
-    pub fn raise(&mut self, per_day: f64) {
+    pub fn add_daily_growth(&mut self, per_day: f64) {
         self.per_day += per_day;
         self.per_day_p90 += per_day;
     }
@@ -154,7 +154,7 @@ impl Trend {
             ]
             .map(crossing)
             .into(),
-            peers: peer_advice(
+            peers: recommend_new_nodes(
                 space,
                 self.peak_growth(90 * DAY_MS) / needed_bytes.max(1) as f64,
             )?,
@@ -169,7 +169,7 @@ pub fn median_growth(samples: &[UsageSample]) -> Option<i64> {
 
 /// Returns the sorted slopes, in bytes per millisecond, between pairs of samples since `since_ms`. Pairs that
 /// are less than a quarter of the time span apart are mostly noise and are skipped.
-fn slopes(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
+fn pairwise_growth_rates(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
     let window: Vec<&UsageSample> = samples.iter().filter(|s| s.at_ms >= since_ms).collect();
     let step = window.len().div_ceil(MAX_SAMPLES).max(1);
     // Thin out from the end, so that the newest sample is included.
@@ -214,7 +214,7 @@ pub fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
 
 /// Returns how many nodes of the median size must be added to be below the warning level, both now and after
 /// the data has grown by the fraction `growth`.
-fn peer_advice(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
+fn recommend_new_nodes(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
     let peer_bytes = median_node_bytes(space.disks)?;
     let grown: Vec<PoolNeed> = space
         .pools
@@ -239,7 +239,7 @@ fn count_nodes_to_add(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) 
 }
 
 /// Returns the zone of each node of `peer_bytes` that must be added to be below the warning level, or `None` if
-/// `MAX_PEERS` is not enough. Adding a node never raises the ratio, so a binary search finds the number.
+/// `MAX_NODES_TO_ADD` is not enough. Adding a node never raises the ratio, so a binary search finds the number.
 /// Internal and unstable.
 pub fn nodes_to_add(
     disks: &[DiskSpace],
@@ -249,7 +249,7 @@ pub fn nodes_to_add(
     let counting: Vec<&DiskSpace> = disks.iter().filter(|d| d.counts).collect();
     let is_enough = |added: &[DiskSpace]| {
         let all: Vec<&DiskSpace> = counting.iter().copied().chain(added).collect();
-        overall_ppm(&all, pools) < CapacityLevel::WARNING_PPM
+        needed_capacity_ppm(&all, pools) < CapacityLevel::WARNING_PPM
     };
     if is_enough(&[]) {
         return Some(Vec::new());
@@ -257,7 +257,7 @@ pub fn nodes_to_add(
 
     // If the cluster has too few nodes for a scheme, include the disks that are out of service. A
     // zone that has lost all its nodes is then a candidate, and gets the first new node.
-    let lacks_nodes = overall_ppm(&counting, pools) >= CapacityReport::NO_ROOM_PPM;
+    let lacks_nodes = needed_capacity_ppm(&counting, pools) >= CapacityReport::NO_ROOM_PPM;
     let known = Vec::from_iter(disks.iter().filter(|disk| disk.counts || lacks_nodes));
     let added = hypothetical_nodes(&known, peer_bytes)?;
 
@@ -284,7 +284,7 @@ pub fn nodes_to_add(
     )
 }
 
-/// Returns `MAX_PEERS` hypothetical nodes. Each is added to the zone with the least capacity, as an operator
+/// Returns `MAX_NODES_TO_ADD` hypothetical nodes. Each is added to the zone with the least capacity, as an operator
 /// would do.
 fn hypothetical_nodes(disks: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskSpace>> {
     let mut zones: BTreeMap<ZoneName, u64> = BTreeMap::new();
@@ -307,7 +307,7 @@ fn hypothetical_nodes(disks: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskS
             counts: true,
         })
     };
-    (0..MAX_PEERS).map(add).collect()
+    (0..MAX_NODES_TO_ADD).map(add).collect()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use crate::repair::{Policy, plan_repairs};
 use crate::snapshot::{DiskFact, DiskState, GroupFact, Snapshot};
 
 /// Maximum number of planning rounds. Any imbalance that remains after them is left as it is.
-const MAX_ROUNDS: usize = 64;
+const MAX_PLANNING_ROUNDS: usize = 64;
 
 /// The predicted effect of a layout change on one disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -76,13 +76,13 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
             .len();
     }
 
-    let stuck = settle(&mut drafted, &|| true).unwrap_or_default();
-    compare(snapshot, &drafted, stuck)
+    let stuck = simulate_all_moves(&mut drafted, &|| true).unwrap_or_default();
+    diff_layouts(snapshot, &drafted, stuck)
 }
 
 /// Plans and completes moves until none remain, and returns the number of stuck slots. Returns
 /// `None` as soon as `has_time` returns false. Internal and unstable.
-pub fn settle(drafted: &mut Snapshot, has_time: &dyn Fn() -> bool) -> Option<u64> {
+pub fn simulate_all_moves(drafted: &mut Snapshot, has_time: &dyn Fn() -> bool) -> Option<u64> {
     let all = Budget::ALL;
     let policy = Policy {
         together_ms: 0,
@@ -90,7 +90,7 @@ pub fn settle(drafted: &mut Snapshot, has_time: &dyn Fn() -> bool) -> Option<u64
     };
 
     let mut stuck = 0;
-    for _ in 0..MAX_ROUNDS {
+    for _ in 0..MAX_PLANNING_ROUNDS {
         has_time().then_some(())?;
         let plan = plan_repairs(drafted, &policy, &all);
         stuck = plan.stuck.values().sum();
@@ -141,7 +141,7 @@ pub(crate) fn complete_move(
     }
 }
 
-fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
+fn diff_layouts(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
     let mut preview = LayoutPreview {
         stuck,
         ..LayoutPreview::default()

@@ -33,7 +33,7 @@ pub use forecast::{Trend, median_growth, median_node_bytes, nodes_to_add};
 pub use grading::{GroupFacts, PieceFact, grade, margin, tally};
 pub use halt::Halt;
 #[doc(hidden)]
-pub use layout::settle;
+pub use layout::simulate_all_moves;
 pub use layout::{DiskChange, Drafted, LayoutPreview, preview_layout};
 pub use plan::{PlannedMove, Reason, RepairPlan};
 pub use rendezvous::{PlacementError, propose_rows};

@@ -16,7 +16,7 @@ use crate::snapshot::{DiskFact, DiskState, GroupFact, Snapshot};
 const TOLERANCE_DIVISOR: u64 = 20;
 
 /// Slot counts, traffic in flight and free space for each disk.
-pub(crate) struct Loads {
+pub(crate) struct DiskLoads {
     /// Number of slots of each pool on each disk.
     slots: BTreeMap<(PoolId, DiskId), u64>,
     /// Total number of slots of each pool.
@@ -39,7 +39,7 @@ pub(crate) struct Loads {
     free_for_repair: BTreeMap<DiskId, u64>,
 }
 
-impl Loads {
+impl DiskLoads {
     pub(crate) fn of(snapshot: &Snapshot, budget: &Budget) -> Self {
         let shares = snapshot
             .disks
@@ -121,11 +121,11 @@ impl Loads {
         self.bytes_from.get(&disk).copied().unwrap_or(0)
     }
 
-    pub(crate) fn link_to(&self, node: &NodeName) -> u64 {
+    pub(crate) fn bytes_to_node(&self, node: &NodeName) -> u64 {
         self.link_to.get(node).copied().unwrap_or(0)
     }
 
-    pub(crate) fn link_from(&self, node: &NodeName) -> u64 {
+    pub(crate) fn bytes_from_node(&self, node: &NodeName) -> u64 {
         self.link_from.get(node).copied().unwrap_or(0)
     }
 
@@ -137,7 +137,7 @@ impl Loads {
         self.moves_from.get(&disk).copied().unwrap_or(0)
     }
 
-    pub(crate) fn free(&self, disk: DiskId, reason: Reason) -> u64 {
+    pub(crate) fn free_bytes_for(&self, disk: DiskId, reason: Reason) -> u64 {
         let room = if reason == Reason::Lost {
             &self.free_for_repair
         } else {
@@ -173,7 +173,7 @@ impl Loads {
     }
 
     /// Orders disks by their number of the pool's slots per unit of weight, lowest first. A hash breaks ties.
-    pub(crate) fn compare(&self, group: PgKey, a: &DiskFact, b: &DiskFact) -> Ordering {
+    pub(crate) fn compare_load(&self, group: PgKey, a: &DiskFact, b: &DiskFact) -> Ordering {
         let load = |x: &DiskFact, y: &DiskFact| {
             u128::from(self.slots(group.0, x.candidate.disk)) * u128::from(y.candidate.weight)
         };
@@ -198,12 +198,12 @@ impl Loads {
         disks.any(|f| {
             pools
                 .iter()
-                .any(|&pool| self.excess(pool, f).abs() > self.tolerance(pool, f))
+                .any(|&pool| self.excess_over_share(pool, f).abs() > self.tolerance(pool, f))
         })
     }
 
     /// Returns a disk's fair share of the pool's slots, multiplied by the total weight to avoid rounding.
-    fn share(&self, pool: PoolId, disk: &DiskFact) -> i128 {
+    fn scaled_fair_share(&self, pool: PoolId, disk: &DiskFact) -> i128 {
         let counts = disk.state != DiskState::Down && !disk.draining;
         let total = i128::from(self.pools.get(&pool).copied().unwrap_or(0));
         if counts {
@@ -213,20 +213,22 @@ impl Loads {
         }
     }
 
-    /// Returns the disk's load minus its fair share, in the same unit as `share`.
-    fn excess(&self, pool: PoolId, disk: &DiskFact) -> i128 {
+    /// Returns the disk's load minus its fair share, in the same unit as `scaled_fair_share`.
+    fn excess_over_share(&self, pool: PoolId, disk: &DiskFact) -> i128 {
         let weight = i128::from(self.weight.max(1));
-        i128::from(self.slots(pool, disk.candidate.disk)) * weight - self.share(pool, disk)
+        i128::from(self.slots(pool, disk.candidate.disk)) * weight
+            - self.scaled_fair_share(pool, disk)
     }
 
     /// Returns whether the disk holds less than its fair share of the pool.
     pub(crate) fn is_below_share(&self, pool: PoolId, disk: &DiskFact) -> bool {
-        self.excess(pool, disk) < 0
+        self.excess_over_share(pool, disk) < 0
     }
 
-    /// Returns how far a disk may deviate from its fair share, in the same unit as `share`.
+    /// Returns how far a disk may deviate from its fair share, in the same unit as `scaled_fair_share`.
     fn tolerance(&self, pool: PoolId, disk: &DiskFact) -> i128 {
-        (self.share(pool, disk) / i128::from(TOLERANCE_DIVISOR)).max(i128::from(self.weight.max(1)))
+        (self.scaled_fair_share(pool, disk) / i128::from(TOLERANCE_DIVISOR))
+            .max(i128::from(self.weight.max(1)))
     }
 
     /// Returns whether moving one slot brings both disks closer to their fair shares of the pool,
@@ -234,18 +236,28 @@ impl Loads {
     ///
     /// This requires that `from` is more than half a slot above its share, that `to` is more than
     /// half a slot below its share, and that at least one of them is outside the tolerance.
-    pub(crate) fn is_direct(&self, pool: PoolId, from: &DiskFact, to: &DiskFact) -> bool {
+    pub(crate) fn move_improves_both_disks(
+        &self,
+        pool: PoolId,
+        from: &DiskFact,
+        to: &DiskFact,
+    ) -> bool {
         let slot = i128::from(self.weight.max(1));
-        2 * self.excess(pool, from) > slot
-            && -2 * self.excess(pool, to) > slot
-            && self.evens_out(pool, from, to)
+        2 * self.excess_over_share(pool, from) > slot
+            && -2 * self.excess_over_share(pool, to) > slot
+            && self.move_improves_balance(pool, from, to)
     }
 
     /// Returns whether moving one slot of the pool narrows the gap between the two disks, and at least one of
     /// them is outside the tolerance.
-    pub(crate) fn evens_out(&self, pool: PoolId, from: &DiskFact, to: &DiskFact) -> bool {
-        let above = self.excess(pool, from);
-        let below = self.excess(pool, to);
+    pub(crate) fn move_improves_balance(
+        &self,
+        pool: PoolId,
+        from: &DiskFact,
+        to: &DiskFact,
+    ) -> bool {
+        let above = self.excess_over_share(pool, from);
+        let below = self.excess_over_share(pool, to);
         let exceeds_tolerance =
             above > self.tolerance(pool, from) || -below > self.tolerance(pool, to);
         above - below > i128::from(self.weight.max(1)) && exceeds_tolerance

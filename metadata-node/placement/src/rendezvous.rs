@@ -48,7 +48,7 @@ pub fn propose_rows(
 
     let mut rows = Vec::with_capacity(1 << pg_bits);
     for group in 0..1u32 << pg_bits {
-        let row = best_row(&usable, &rule, width, group, salt);
+        let row = best_replica_set(&usable, &rule, width, group, salt);
         if row.len() < width {
             let nodes = usable
                 .iter()
@@ -79,7 +79,7 @@ pub fn propose_rows(
 /// Builds a replica set by repeatedly taking the highest-scoring disk that is allowed. This fills the set
 /// whenever that is possible: the rule (one piece per node, a limit per zone) is a laminar matroid, on which
 /// the greedy algorithm is optimal.
-fn best_row<'a>(
+fn best_replica_set<'a>(
     usable: &[&'a Candidate],
     rule: &ZoneRule,
     width: usize,

@@ -17,9 +17,9 @@ use wmall_proto::DiskId;
 use wmall_proto::chunk::PieceState;
 use wmall_proto::pg::{MAX_SOURCES, PgKey};
 
-use crate::budget::{Budget, BudgetShare, fits};
+use crate::budget::{Budget, BudgetShare, fits_in_budget};
 use crate::halt::{detect_mass_failure, is_mass_failure_suspected, is_newly_down};
-use crate::loads::Loads;
+use crate::loads::DiskLoads;
 use crate::plan::{PlannedMove, Reason, RepairPlan};
 use crate::snapshot::{DiskFact, DiskState, GroupFact, SlotFact, Snapshot};
 use crate::zone_rule::{Candidate, ZoneRule};
@@ -67,7 +67,7 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
         policy,
         budget,
         suspects_mass_failure,
-        loads: Loads::of(snapshot, budget),
+        loads: DiskLoads::of(snapshot, budget),
     };
 
     let mut needed_moves: Vec<NeededMove<'_>> = snapshot
@@ -91,7 +91,7 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
             Destination::On(to) => {
                 touched.insert(needed.group.key);
                 plan.moves
-                    .push(planner.charge_move(needed.group, needed.slot, to, reason));
+                    .push(planner.record_planned_move(needed.group, needed.slot, to, reason));
             }
             Destination::Later => *plan.waiting.entry(reason).or_default() += 1,
             Destination::Nowhere => {
@@ -130,7 +130,7 @@ struct Planner<'a> {
     budget: &'a Budget,
     /// Whether so many disks are suspect that none may be replaced before its grace period ends.
     suspects_mass_failure: bool,
-    loads: Loads,
+    loads: DiskLoads,
 }
 
 impl<'a> Planner<'a> {
@@ -142,7 +142,7 @@ impl<'a> Planner<'a> {
     fn needed_moves(&self, group: &'a GroupFact) -> Vec<NeededMove<'a>> {
         let live = group.live_pieces();
         // A placement group with too few readable pieces cannot be rebuilt. An empty one needs no source.
-        if self.readable(group) < group.needed && group.slot_bytes > 0 {
+        if self.count_readable_slots(group) < group.needed && group.slot_bytes > 0 {
             return Vec::new();
         }
 
@@ -199,7 +199,7 @@ impl<'a> Planner<'a> {
 
     /// Counts the slots that are readable from their own disk or from a source disk. A slot whose destination
     /// died during a move is still readable at its source.
-    fn readable(&self, group: &GroupFact) -> usize {
+    fn count_readable_slots(&self, group: &GroupFact) -> usize {
         let is_up = |disk: &DiskId| self.disk(*disk).is_some_and(|f| f.state == DiskState::Up);
         let is_readable =
             |s: &&SlotFact| s.piece == PieceState::Live || s.sources.iter().any(is_up);
@@ -268,7 +268,7 @@ impl<'a> Planner<'a> {
             f.accepts_slots()
                 && f.candidate.disk != from
                 && (!full || sources.contains(&f.candidate.disk))
-                && self.loads.free(f.candidate.disk, reason) >= group.slot_bytes
+                && self.loads.free_bytes_for(f.candidate.disk, reason) >= group.slot_bytes
                 && rule.allows(&others, &f.candidate)
         };
         let is_source = |f: &DiskFact| others_sources.contains(&f.candidate.node);
@@ -309,7 +309,7 @@ impl<'a> Planner<'a> {
             let best = fitting.iter().filter(has_budget).min_by(|a, b| {
                 has_fair_share(a)
                     .cmp(&has_fair_share(b))
-                    .then_with(|| self.loads.compare(group.key, a, b))
+                    .then_with(|| self.loads.compare_load(group.key, a, b))
             });
             match best {
                 Some(best) => return Destination::On(best.candidate.disk),
@@ -331,29 +331,31 @@ impl<'a> Planner<'a> {
     /// Returns whether the inbound budgets of the disk and its node allow another slot of `bytes`.
     fn has_inbound_budget(&self, to: &DiskFact, bytes: u64, part: BudgetShare) -> bool {
         let Candidate { disk, node, .. } = &to.candidate;
-        let has_room = |under_way: u64, all: u64| fits(under_way, bytes, part.take(all), all);
+        let has_room =
+            |under_way: u64, all: u64| fits_in_budget(under_way, bytes, part.portion_of(all), all);
         let bytes_fit = || {
             has_room(self.loads.bytes_to(*disk), self.budget.disk_bytes)
-                && has_room(self.loads.link_to(node), self.budget.link_bytes)
+                && has_room(self.loads.bytes_to_node(node), self.budget.link_bytes)
         };
 
-        let slots_fit = (self.loads.moves_to(*disk) as u64) < part.take(self.budget.to_disk as u64);
+        let slots_fit =
+            (self.loads.moves_to(*disk) as u64) < part.portion_of(self.budget.to_disk as u64);
         slots_fit && (part != BudgetShare::Half || bytes_fit())
     }
 
     /// Returns whether the outbound budgets of the disk and its node allow another slot of `bytes`.
     fn has_outbound_budget(&self, from: DiskId, bytes: u64) -> bool {
-        let has_room = |under_way: u64, all: u64| fits(under_way, bytes, all, all);
+        let has_room = |under_way: u64, all: u64| fits_in_budget(under_way, bytes, all, all);
         let link = self
             .disk(from)
-            .map_or(0, |f| self.loads.link_from(&f.candidate.node));
+            .map_or(0, |f| self.loads.bytes_from_node(&f.candidate.node));
         self.loads.moves_from(from) < self.budget.from_disk
             && has_room(self.loads.bytes_from(from), self.budget.disk_bytes)
             && has_room(link, self.budget.link_bytes)
     }
 
     /// Charges a move to the loads of both disks, and returns the move.
-    fn charge_move(
+    fn record_planned_move(
         &mut self,
         group: &GroupFact,
         slot: usize,

@@ -6,14 +6,14 @@ pub(crate) const DAY_MS: u64 = 86_400_000;
 /// How far ahead a forecast reaches, in days.
 pub(crate) const HORIZON_DAYS: u64 = 100 * 365;
 /// Objects younger than this, in milliseconds, are used to estimate the savings on future uploads.
-pub(crate) const RECENT_MS: u64 = 30 * DAY_MS;
+pub(crate) const RECENT_OBJECT_MAX_AGE_MS: u64 = 30 * DAY_MS;
 
 /// The bytes that lifecycle rules will free. A move to a more redundant pool counts as negative.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Savings {
     /// Bytes that the stored objects will free, by days from now.
     stored: BTreeMap<u64, i64>,
-    /// Bytes that lifecycle rules free from the objects younger than `RECENT_MS`, keyed by the
+    /// Bytes that lifecycle rules free from the objects younger than `RECENT_OBJECT_MAX_AGE_MS`, keyed by the
     /// object age in days at which the rule acts. The forecast assumes that future uploads behave
     /// the same way.
     recent: BTreeMap<u64, i64>,
@@ -29,7 +29,7 @@ impl Savings {
                 .entry((due_ms - age_ms).div_ceil(DAY_MS))
                 .or_default() += bytes;
         }
-        if age_ms < RECENT_MS {
+        if age_ms < RECENT_OBJECT_MAX_AGE_MS {
             *self.recent.entry(due_ms.div_ceil(DAY_MS)).or_default() += bytes;
         }
     }
@@ -50,7 +50,7 @@ impl Savings {
     /// minus what lifecycle rules free. `span_ms` is the period over which the recent objects were
     /// uploaded.
     pub(crate) fn daily_growth(&self, per_day: f64, span_ms: u64) -> impl Iterator<Item = f64> {
-        let days = span_ms.clamp(1, RECENT_MS) as f64 / DAY_MS as f64;
+        let days = span_ms.clamp(1, RECENT_OBJECT_MAX_AGE_MS) as f64 / DAY_MS as f64;
         (0..HORIZON_DAYS).scan(0.0, move |future_savings, day| {
             let on_day =
                 |bytes: &BTreeMap<u64, i64>| bytes.get(&day).map_or(0.0, |bytes| *bytes as f64);
@@ -91,7 +91,7 @@ mod tests {
         let mut savings = Savings::default();
         (0..30).for_each(|age| savings.add(age * DAY_MS + DAY_MS / 2, due_days * DAY_MS, saved));
         savings
-            .time_to_grow(bytes, 1000.0, RECENT_MS)
+            .time_to_grow(bytes, 1000.0, RECENT_OBJECT_MAX_AGE_MS)
             .map(|ms| ms / DAY_MS)
     }
 

@@ -32,7 +32,7 @@ impl ZoneRule {
 
     /// Returns whether `next` may be added to the partial replica set `row`.
     pub fn allows(&self, row: &[&Candidate], next: &Candidate) -> bool {
-        self.has_room(
+        self.allows_node_and_zone(
             row.iter().map(|c| (&c.node, &c.zone)),
             (&next.node, &next.zone),
         )
@@ -45,11 +45,11 @@ impl ZoneRule {
 
     /// Like `keeps`, with each disk given as a pair of node index and zone index.
     pub fn keeps_places(&self, row: &[(usize, usize)]) -> bool {
-        (0..row.len()).all(|i| self.has_room(row[..i].iter().copied(), row[i]))
+        (0..row.len()).all(|i| self.allows_node_and_zone(row[..i].iter().copied(), row[i]))
     }
 
     /// Returns whether a disk with the given node and zone may be added to `row`.
-    fn has_room<N: PartialEq, Z: PartialEq>(
+    fn allows_node_and_zone<N: PartialEq, Z: PartialEq>(
         &self,
         row: impl Iterator<Item = (N, Z)> + Clone,
         (node, zone): (N, Z),

@@ -69,7 +69,7 @@ pub async fn restore(
     let meta = snapshots.restore(file, &state)?;
 
     let member = |m: &crate::config::MemberEntry| {
-        let incarnation = MemberIdentity::restored(m.id, life).incarnation;
+        let incarnation = MemberIdentity::for_restored_cluster(m.id, life).incarnation;
         (
             m.id,
             Member {
@@ -107,6 +107,9 @@ pub async fn restore(
             .map_err(|e| RestoreError::Vote(e.to_string()))?;
     }
 
-    crate::init::write_identity_record(config, MemberIdentity::restored(config.id, life))?;
+    crate::init::write_identity_record(
+        config,
+        MemberIdentity::for_restored_cluster(config.id, life),
+    )?;
     Ok((summary, life))
 }

@@ -36,7 +36,7 @@ impl BackupWatch {
     }
 
     /// Records that the backup task has started with the given interval.
-    pub(super) fn begin(&self, every_ms: u64) {
+    pub(super) fn record_task_start(&self, every_ms: u64) {
         let begun_ms = None;
         let newest_ms = None;
         let good_at = None;
@@ -104,7 +104,7 @@ impl BackupWatch {
     }
 
     /// Clears the damage report if the damaged file no longer exists.
-    pub(super) fn forget_deleted_damage(&self, exists: impl Fn(&str) -> bool) {
+    pub(super) fn clear_damage_if_file_deleted(&self, exists: impl Fn(&str) -> bool) {
         if let Some(known) = &mut *self.lock() {
             known.damaged.take_if(|(file, _)| !exists(file));
         }
@@ -156,11 +156,11 @@ pub(super) fn is_due(
     newest_ms: Option<u64>,
     (since_try_ms, last_failed): (u64, bool),
 ) -> bool {
-    const SOON_MS: u64 = 60_000;
+    const FIRST_BACKUP_DELAY_MS: u64 = 60_000;
     match newest_ms {
         _ if last_failed => since_try_ms >= (every_ms / 10).max(1000).min(every_ms),
         Some(newest) => now_ms >= newest.saturating_add(every_ms) || since_try_ms >= every_ms,
-        None => since_try_ms >= every_ms.min(SOON_MS),
+        None => since_try_ms >= every_ms.min(FIRST_BACKUP_DELAY_MS),
     }
 }
 
@@ -193,7 +193,7 @@ mod tests {
         let watch = BackupWatch::default();
         assert_eq!(watch.status(5), None, "no [backup]");
 
-        watch.begin(100);
+        watch.record_task_start(100);
         assert_eq!(
             watch.status(0),
             status(0, None),
@@ -241,7 +241,7 @@ mod tests {
         watch.record_verification("b.snap".into(), Ok(()));
         assert_eq!(damaged().unwrap(), "a.snap: its hash is another");
 
-        watch.forget_deleted_damage(|file| file == "b.snap");
+        watch.clear_damage_if_file_deleted(|file| file == "b.snap");
         assert_eq!(damaged(), None);
 
         watch.record_write(Err("ä".repeat(MAX_REASON_BYTES)));

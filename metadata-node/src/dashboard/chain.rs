@@ -9,13 +9,13 @@ use wmall_dashboard::{BlockFacts, Validator, ValidatorAnswer};
 use wmall_proto::health::Finding;
 use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus};
 
-/// Polling interval while the dashboard is being viewed. `IDLE_INTERVAL` applies otherwise.
-const LIVE_INTERVAL: Duration = Duration::from_secs(1);
-const IDLE_INTERVAL: Duration = Duration::from_secs(15);
+/// Polling interval while the dashboard is being viewed. `IDLE_POLL_INTERVAL` applies otherwise.
+const VIEWED_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(15);
 /// Age at which a cached response is no longer shown.
 const MAX_AGE: Duration = Duration::from_secs(10);
 /// How long a page waits for a poll when no recent response is cached.
-const PAGE_WAIT: Duration = Duration::from_millis(500);
+const POLL_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Timeout for a request to a validator.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const PROOF_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,7 +50,7 @@ impl ChainWatch {
     /// Polls the validators until the future is dropped.
     pub(super) async fn run(&self) {
         loop {
-            let _ = tokio::time::timeout(IDLE_INTERVAL, self.poll_requested.notified()).await;
+            let _ = tokio::time::timeout(IDLE_POLL_INTERVAL, self.poll_requested.notified()).await;
             let (answers, links, backlog) = tokio::join!(
                 self.client.statuses(),
                 self.client.links(),
@@ -89,7 +89,7 @@ impl ChainWatch {
                 at: Instant::now(),
             }));
 
-            tokio::time::sleep(LIVE_INTERVAL).await;
+            tokio::time::sleep(VIEWED_POLL_INTERVAL).await;
         }
     }
 
@@ -109,7 +109,7 @@ impl ChainWatch {
             return all;
         }
 
-        let _ = tokio::time::timeout(PAGE_WAIT, latest.changed()).await;
+        let _ = tokio::time::timeout(POLL_WAIT_TIMEOUT, latest.changed()).await;
         recent(&latest.borrow()).unwrap_or_default()
     }
 

@@ -6,7 +6,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
 use wmall_insight::language::{Language, prefers_chinese};
 
-const COOKIE: &str = "wmall_language";
+const LANGUAGE_COOKIE_NAME: &str = "wmall_language";
 
 pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let lines = headers
@@ -21,7 +21,7 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
 
 pub(super) fn from_headers(headers: &HeaderMap) -> Language {
     let preferred = || headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok();
-    match cookie(headers, COOKIE)
+    match cookie(headers, LANGUAGE_COOKIE_NAME)
         .or_else(preferred)
         .is_some_and(prefers_chinese)
     {
@@ -32,18 +32,19 @@ pub(super) fn from_headers(headers: &HeaderMap) -> Language {
 
 /// Runs a future with `language` selected. The language is thread-local, so it is set again for
 /// each poll.
-pub(super) async fn scoped<T>(language: Language, future: impl Future<Output = T>) -> T {
+pub(super) async fn with_language<T>(language: Language, future: impl Future<Output = T>) -> T {
     let mut future = std::pin::pin!(future);
     std::future::poll_fn(|context| language.apply(|| future.as_mut().poll(context))).await
 }
 
 pub(super) async fn middleware(request: Request, next: Next) -> Response {
-    scoped(from_headers(request.headers()), next.run(request)).await
+    with_language(from_headers(request.headers()), next.run(request)).await
 }
 
 /// Stores the chosen language in a cookie, and redirects to the overview.
-pub(super) async fn choose(Path(tag): Path<String>) -> Response {
+pub(super) async fn set_language_cookie(Path(tag): Path<String>) -> Response {
     let tag = if prefers_chinese(&tag) { "zh" } else { "en" };
-    let cookie = format!("{COOKIE}={tag}; Path=/; HttpOnly; SameSite=Lax; Max-Age=31536000");
+    let cookie =
+        format!("{LANGUAGE_COOKIE_NAME}={tag}; Path=/; HttpOnly; SameSite=Lax; Max-Age=31536000");
     ([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response()
 }

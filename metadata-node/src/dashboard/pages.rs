@@ -34,16 +34,16 @@ use super::watch::PolledStatus;
 use super::{Dashboard, language};
 
 /// Number of events on the overview page.
-const OVERVIEW_EVENTS: u32 = 20;
+const EVENTS_ON_OVERVIEW: u32 = 20;
 /// Number of entries per page of a listing.
 const ENTRIES_PER_PAGE: u32 = 100;
 /// Number of chunks per page of a file's details.
 const CHUNKS_PER_PAGE: usize = 100;
 /// Content security policy: no external resources, inline scripts or framing.
-const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
                       frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
 
-type Shared = State<Arc<Dashboard>>;
+type DashboardState = State<Arc<Dashboard>>;
 /// A rendered page, or an error page.
 type Page = Result<Html<String>, ErrorPage>;
 
@@ -79,11 +79,11 @@ impl<S: Sync> FromRequestParts<S> for Visitor {
 pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
     axum::Router::new()
         .route("/", get(overview))
-        .route(LIVE_PATH, get(live))
+        .route(LIVE_PATH, get(stream_overview_updates))
         .route("/nodes/{name}", get(node))
         .route("/capacity", get(capacity::usage))
         .route("/plan", get(capacity::plan))
-        .route("/language/{tag}", get(language::choose))
+        .route("/language/{tag}", get(language::set_language_cookie))
         .route("/network", get(network))
         .route("/buckets", get(buckets))
         .route("/buckets/{name}", get(bucket))
@@ -103,7 +103,7 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
             let mut response = next.run(request).await;
             let headers = response.headers_mut();
             for (name, value) in [
-                (header::CONTENT_SECURITY_POLICY, POLICY),
+                (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
                 (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
                 (header::REFERRER_POLICY, "no-referrer"),
                 (header::CACHE_CONTROL, "no-store"),
@@ -122,7 +122,7 @@ fn error_page(status: StatusCode, title: &str, text: &str, command: &str) -> Err
     ))
 }
 
-fn unreadable() -> ErrorPage {
+fn unreadable_metadata_page() -> ErrorPage {
     let text = "This node cannot read its metadata. Try the dashboard of another metadata node.";
     error_page(StatusCode::INTERNAL_SERVER_ERROR, "Failed", text, "")
 }
@@ -188,7 +188,7 @@ impl Dashboard {
                 "wmall status",
             )
         };
-        self.watch.fresh().await.ok_or_else(none)
+        self.watch.refreshed_status().await.ok_or_else(none)
     }
 
     fn head<'a>(&'a self, seen: &'a PolledStatus, user: &'a str) -> Head<'a> {
@@ -203,7 +203,11 @@ impl Dashboard {
 
     /// Queries this member's local copy of the metadata. The set of unresponsive disks is taken from
     /// `status`, because only the leader tracks it.
-    async fn read(&self, query: Query, status: &ClusterStatus) -> Result<QueryReply, ErrorPage> {
+    async fn query_local_metadata(
+        &self,
+        query: Query,
+        status: &ClusterStatus,
+    ) -> Result<QueryReply, ErrorPage> {
         let state = self.state.clone();
         let silent = unavailable_disks(status);
         let answered = wmall_tasks::blocking(move || state.query(&query, &silent)).await;
@@ -215,19 +219,19 @@ impl Dashboard {
                 &error.reason,
                 "",
             )),
-            Ok(Err(QueryError::Store(_))) | Err(_) => Err(unreadable()),
+            Ok(Err(QueryError::Store(_))) | Err(_) => Err(unreadable_metadata_page()),
         }
     }
 
     /// Returns the most recent events, newest first.
     async fn events(&self, status: &ClusterStatus) -> Vec<wmall_proto::event::Event> {
         let last = self.state.counters().1.events;
-        let first = last.saturating_sub(u64::from(OVERVIEW_EVENTS)) + 1;
+        let first = last.saturating_sub(u64::from(EVENTS_ON_OVERVIEW)) + 1;
         match self
-            .read(
+            .query_local_metadata(
                 Query::AllEvents {
                     first,
-                    limit: OVERVIEW_EVENTS,
+                    limit: EVENTS_ON_OVERVIEW,
                 },
                 status,
             )
@@ -313,7 +317,10 @@ fn unavailable_disks(status: &ClusterStatus) -> BTreeSet<DiskId> {
         .collect()
 }
 
-async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Response, ErrorPage> {
+async fn login(
+    State(dashboard): DashboardState,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ErrorPage> {
     let key = query
         .as_deref()
         .and_then(|query| query.strip_prefix("key="));
@@ -339,7 +346,7 @@ async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Re
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
 }
 
-async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
+async fn overview(State(dashboard): DashboardState, visitor: Visitor) -> Page {
     let reader = dashboard.authenticate(&visitor)?;
     let seen = dashboard.latest_status().await?;
     Ok(Html(
@@ -348,7 +355,10 @@ async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
 }
 
 /// Streams the sections of the overview page as server-sent events, once per status update.
-async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, ErrorPage> {
+async fn stream_overview_updates(
+    State(dashboard): DashboardState,
+    visitor: Visitor,
+) -> Result<Response, ErrorPage> {
     dashboard.authenticate(&visitor)?;
 
     let seen = dashboard.watch.subscribe();
@@ -362,8 +372,11 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Er
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
                     let rendering = dashboard.overview(&latest, &reader, |page| page.sections());
-                    let sections =
-                        language::scoped(language::from_headers(&visitor.headers), rendering).await;
+                    let sections = language::with_language(
+                        language::from_headers(&visitor.headers),
+                        rendering,
+                    )
+                    .await;
                     // The data of a server-sent event cannot contain carriage returns.
                     let event = Event::default().data(sections.replace('\r', " "));
                     return Some((Ok::<_, Infallible>(event), (dashboard, visitor, seen)));
@@ -377,7 +390,11 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Er
         .into_response())
 }
 
-async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visitor) -> Page {
+async fn node(
+    State(dashboard): DashboardState,
+    Path(name): Path<String>,
+    visitor: Visitor,
+) -> Page {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
     node_page(dashboard.head(&seen, &reader), &name)
@@ -385,7 +402,7 @@ async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visit
         .ok_or_else(|| not_found("data node with this name"))
 }
 
-async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
+async fn network(State(dashboard): DashboardState, visitor: Visitor) -> Page {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
 
@@ -402,13 +419,17 @@ async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
     Ok(Html(network_page(dashboard.head(&seen, &reader), &links)))
 }
 
-async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: Visitor) -> Page {
+async fn buckets(
+    State(dashboard): DashboardState,
+    RawQuery(query): RawQuery,
+    visitor: Visitor,
+) -> Page {
     let reader = display_name(&dashboard.authenticate_operator(&visitor)?);
     let seen = dashboard.latest_status().await?;
 
     let after = parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
     let listed = dashboard
-        .read(
+        .query_local_metadata(
             Query::Buckets {
                 after,
                 limit: ENTRIES_PER_PAGE,
@@ -422,7 +443,7 @@ async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: V
 
     let source = dashboard.watch.source.clone();
     let Ok(Ok(buckets)) = wmall_tasks::blocking(move || source.bucket_usage(&buckets)).await else {
-        return Err(unreadable());
+        return Err(unreadable_metadata_page());
     };
 
     Ok(Html(bucket_usage_page(
@@ -433,7 +454,7 @@ async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: V
 }
 
 async fn bucket(
-    State(dashboard): Shared,
+    State(dashboard): DashboardState,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     visitor: Visitor,
@@ -453,8 +474,9 @@ async fn bucket(
         after,
         limit: ENTRIES_PER_PAGE,
     };
-    let QueryReply::Objects { entries, more } =
-        dashboard.read(objects, &seen.survey.status).await?
+    let QueryReply::Objects { entries, more } = dashboard
+        .query_local_metadata(objects, &seen.survey.status)
+        .await?
     else {
         return Err(not_found("list of objects"));
     };
@@ -468,7 +490,7 @@ async fn bucket(
 }
 
 async fn download(
-    State(dashboard): Shared,
+    State(dashboard): DashboardState,
     Path(bucket): Path<String>,
     RawQuery(query): RawQuery,
     visitor: Visitor,
@@ -501,7 +523,7 @@ async fn download(
 }
 
 async fn file(
-    State(dashboard): Shared,
+    State(dashboard): DashboardState,
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
     visitor: Visitor,
@@ -515,7 +537,7 @@ async fn file(
     let first = parameter(query.as_deref(), "first");
     let first = first.and_then(|first| first.parse().ok()).unwrap_or(0);
     let QueryReply::File(mut file) = dashboard
-        .read(Query::File { id, first }, &seen.survey.status)
+        .query_local_metadata(Query::File { id, first }, &seen.survey.status)
         .await?
     else {
         return Err(not_found("file with this CID"));
@@ -525,7 +547,7 @@ async fn file(
     let mut chunks: Vec<Option<ChunkView>> = Vec::new();
     for chunk in &file.chunks {
         let views = match dashboard
-            .read(Query::Chunk(*chunk), &seen.survey.status)
+            .query_local_metadata(Query::Chunk(*chunk), &seen.survey.status)
             .await
         {
             Ok(QueryReply::Chunk(views)) => views,
@@ -547,7 +569,11 @@ async fn file(
     )))
 }
 
-async fn block(State(dashboard): Shared, Path(height): Path<u64>, visitor: Visitor) -> Page {
+async fn block(
+    State(dashboard): DashboardState,
+    Path(height): Path<u64>,
+    visitor: Visitor,
+) -> Page {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
 

@@ -34,7 +34,7 @@ struct SessionTables {
 pub(super) struct Sessions(Mutex<SessionTables>);
 
 /// Returns 32 random bytes in hex.
-fn secret() -> String {
+fn random_secret() -> String {
     to_hex(&wmall_runtime::random::bytes::<32>())
 }
 
@@ -70,7 +70,7 @@ impl Sessions {
             peer.actor() == who.actor()
         });
 
-        let key = secret();
+        let key = random_secret();
         (known.links.len() < MAX_LINKS).then(|| {
             known
                 .links
@@ -90,7 +90,7 @@ impl Sessions {
         });
         evict_oldest_if_full(&mut known.sessions, MAX_SESSIONS, |_| true);
 
-        let cookie = secret();
+        let cookie = random_secret();
         known
             .sessions
             .insert(cookie.clone(), (who, Instant::now() + SESSION_LIFETIME));

@@ -17,11 +17,11 @@ use wmall_proto::{ErrorCode, Role, RpcError};
 use wmall_transport::{Endpoint, Members};
 
 use crate::insight::InsightSource;
-use crate::raft::{is_leader, leads_majority};
+use crate::raft::{is_leader, is_leader_with_quorum};
 
-/// Polling interval while the dashboard is being viewed. `IDLE_INTERVAL` applies otherwise.
-const LIVE_INTERVAL: Duration = Duration::from_secs(1);
-const IDLE_INTERVAL: Duration = Duration::from_secs(60);
+/// Polling interval while the dashboard is being viewed. `IDLE_POLL_INTERVAL` applies otherwise.
+const VIEWED_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout for a status request to the leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -66,9 +66,10 @@ impl StatusWatch {
 
             // Poll quickly while there are subscribers. A new page request wakes the task through `poll_requested`.
             if self.latest.receiver_count() > 0 {
-                tokio::time::sleep(LIVE_INTERVAL).await;
+                tokio::time::sleep(VIEWED_POLL_INTERVAL).await;
             } else {
-                let _ = tokio::time::timeout(IDLE_INTERVAL, self.poll_requested.notified()).await;
+                let _ =
+                    tokio::time::timeout(IDLE_POLL_INTERVAL, self.poll_requested.notified()).await;
             }
         }
     }
@@ -77,10 +78,10 @@ impl StatusWatch {
         let source = self.source.clone();
         let (survey, gateway_traffic) = match is_leader(&source.status.raft) {
             // A leader without a majority does not know the cluster's current state.
-            true if !leads_majority(&source.status.raft) => return None,
+            true if !is_leader_with_quorum(&source.status.raft) => return None,
             true => {
                 let surveying = move || {
-                    let (status, margins) = source.status.with_margins(Instant::now())?;
+                    let (status, margins) = source.status.status_with_margins(Instant::now())?;
                     source.survey(status, &margins)
                 };
                 (
@@ -88,7 +89,7 @@ impl StatusWatch {
                     self.source.status.traffic().ok()?,
                 )
             }
-            false => self.survey_leader().await.ok()?,
+            false => self.fetch_survey_from_leader().await.ok()?,
         };
 
         let source = self.source.clone();
@@ -134,12 +135,15 @@ impl StatusWatch {
     ) -> Result<T, RpcError> {
         let source = self.source.clone();
         let json = match is_leader(&source.status.raft) {
-            true => wmall_tasks::blocking(move || source.answer(&query, Role::Metadata))
+            true => wmall_tasks::blocking(move || source.report_as_json(&query, Role::Metadata))
                 .await
                 .map_err(RpcError::internal)??,
-            false => match self.ask_leader(read(Query::Insight(query)), limit).await? {
+            false => match self
+                .ask_leader(read_request(Query::Insight(query)), limit)
+                .await?
+            {
                 Response::Read(QueryReply::Insight(json)) => json,
-                _ => return Err(unexpected()),
+                _ => return Err(unexpected_response_error()),
             },
         };
         serde_json::from_str(&json).map_err(RpcError::internal)
@@ -147,19 +151,19 @@ impl StatusWatch {
 
     /// Fetches the status from the leader, along with the reports that the cluster's feature level
     /// supports.
-    async fn survey_leader(&self) -> Result<(Survey, Vec<GatewayTraffic>), RpcError> {
+    async fn fetch_survey_from_leader(&self) -> Result<(Survey, Vec<GatewayTraffic>), RpcError> {
         let Response::Status(status) = self
             .ask_leader(MetadataRequest::Status, REQUEST_TIMEOUT)
             .await?
         else {
-            return Err(unexpected());
+            return Err(unexpected_response_error());
         };
 
         let requests = [
             (GATEWAYS, MetadataRequest::Gateways),
             (WIDE_AREA, MetadataRequest::Network),
-            (LIFECYCLE, read(Query::Upkeep)),
-            (VERSIONS, read(Query::Traffic)),
+            (LIFECYCLE, read_request(Query::Upkeep)),
+            (VERSIONS, read_request(Query::Traffic)),
         ];
         let supported = requests
             .into_iter()
@@ -190,7 +194,7 @@ impl StatusWatch {
                 Response::Network(network) => survey.network = network,
                 Response::Read(QueryReply::Upkeep(upkeep)) => survey.upkeep = upkeep,
                 Response::Read(QueryReply::Traffic(gateways)) => traffic = gateways,
-                _ => return Err(unexpected()),
+                _ => return Err(unexpected_response_error()),
             }
         }
         Ok((survey, traffic))
@@ -198,11 +202,11 @@ impl StatusWatch {
 
     /// Returns the latest status, first trying to refresh it if it is more than a second old. Returns `None`
     /// if no status has ever been received.
-    pub(super) async fn fresh(&self) -> Option<PolledStatus> {
+    pub(super) async fn refreshed_status(&self) -> Option<PolledStatus> {
         let mut latest = self.latest.subscribe();
         let is_fresh = |seen: &Option<PolledStatus>| {
             seen.as_ref()
-                .is_some_and(|seen| seen.at.elapsed() < LIVE_INTERVAL)
+                .is_some_and(|seen| seen.at.elapsed() < VIEWED_POLL_INTERVAL)
         };
         if !is_fresh(&latest.borrow_and_update()) {
             self.poll_requested.notify_one();
@@ -218,13 +222,13 @@ impl StatusWatch {
     }
 }
 
-fn read(query: Query) -> MetadataRequest {
+fn read_request(query: Query) -> MetadataRequest {
     MetadataRequest::Read {
         linearizable: false,
         query,
     }
 }
 
-fn unexpected() -> RpcError {
+fn unexpected_response_error() -> RpcError {
     RpcError::internal("unexpected response from the leader")
 }

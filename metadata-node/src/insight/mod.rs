@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use wmall_insight::accounts::{ByteAccount, Holdings};
+use wmall_insight::accounts::{ByteAccount, DiskSpaceFigures};
 use wmall_insight::inventory::{History, Inventory, PoolFacts};
 use wmall_insight::survey::Survey;
 use wmall_insight::usage::{BucketUsage, Parts, Usage};
@@ -24,7 +24,7 @@ use wmall_state::Margins;
 
 use self::scan::CachedScan;
 use crate::leader::history::largest_buckets;
-use crate::leader::{ActivityLog, Graces, Space};
+use crate::leader::{ActivityLog, ClusterSpace, GracePeriods};
 use crate::status::StatusSource;
 
 fn slots_by_disk(rows: &[wmall_proto::PgRow]) -> BTreeMap<DiskId, u64> {
@@ -53,36 +53,40 @@ pub(crate) struct InsightSource {
     pub(crate) status: StatusSource,
     pub(crate) activity: Arc<ActivityLog>,
     pub(crate) caches: Arc<InsightCaches>,
-    pub(crate) graces: Graces,
+    pub(crate) graces: GracePeriods,
     pub(crate) repair_delay_ms: u64,
 }
 
-fn sees_buckets(role: Role) -> bool {
+fn may_see_buckets(role: Role) -> bool {
     matches!(role, Role::Admin | Role::Metadata)
 }
 
 impl InsightSource {
     /// Returns a report as JSON, limited to the details that `role` may see.
-    pub(crate) fn answer(&self, query: &InsightQuery, role: Role) -> Result<String, RpcError> {
+    pub(crate) fn report_as_json(
+        &self,
+        query: &InsightQuery,
+        role: Role,
+    ) -> Result<String, RpcError> {
         let json = match query {
             InsightQuery::Work => {
                 let silent = self.status.unavailable_disks(Instant::now());
                 let graded = self.status.state.grades_and_margins(&silent);
                 let (grades, margins) = graded.map_err(RpcError::internal)?;
 
-                let work = self.work(role, &grades, &margins);
+                let work = self.work_in_progress(role, &grades, &margins);
                 serde_json::to_string(&work.map_err(RpcError::internal)?)
             }
             InsightQuery::Usage => {
                 serde_json::to_string(&self.usage(role).map_err(RpcError::internal)?)
             }
             InsightQuery::Plan(scenario) => {
-                serde_json::to_string(&self.plan(scenario, sees_buckets(role))?)
+                serde_json::to_string(&self.plan(scenario, may_see_buckets(role))?)
             }
             InsightQuery::History => {
                 // With all buckets, the records would not fit in a response.
                 const MAX_BUCKETS: usize = 64;
-                let shown = if sees_buckets(role) {
+                let shown = if may_see_buckets(role) {
                     self.largest_buckets()
                 } else {
                     Vec::new()
@@ -109,11 +113,11 @@ impl InsightSource {
         margins: &Margins,
     ) -> Result<Survey, StoreError> {
         Ok(Survey {
-            work: self.work(Role::Metadata, &status.chunks, margins)?,
+            work: self.work_in_progress(Role::Metadata, &status.chunks, margins)?,
             status,
             gateways: self.status.gateways()?,
             network: self.status.links.latest(),
-            upkeep: self.status.upkeep()?,
+            upkeep: self.status.moves_and_mirrors()?,
             is_access_held: self.status.state.is_access_held()?,
         })
     }
@@ -138,7 +142,7 @@ impl InsightSource {
         sizes.sum()
     }
 
-    fn work(
+    fn work_in_progress(
         &self,
         role: Role,
         grades: &GradeCounts,
@@ -157,13 +161,13 @@ impl InsightSource {
                     .filter(|disk| disk.down_since_ms.is_some())
                     .map(|disk| disk.id),
             ),
-            activity: self.activity.rounds(),
+            activity: self.activity.recent_activity(),
             missing_bytes: self.missing_bytes(margins),
             repair_delay_ms: Some(self.repair_delay_ms),
             ..Work::default()
         };
 
-        if sees_buckets(role) || role == Role::Viewer {
+        if may_see_buckets(role) || role == Role::Viewer {
             let moves = self
                 .status
                 .state
@@ -175,7 +179,7 @@ impl InsightSource {
                 .extend(moves.map(|stored| stored.view(self.status.clock.now_ms())));
         }
 
-        if sees_buckets(role) && grades.worst() >= Grade::Danger {
+        if may_see_buckets(role) && grades.worst() >= Grade::Danger {
             let state = self.status.state.clone();
             let silent = self.status.unavailable_disks(Instant::now());
             let scanning = move || {
@@ -232,7 +236,7 @@ impl InsightSource {
             slots: slots_by_disk(&table.rows),
         });
 
-        // `Space::now` lists the disks whose node is in the cluster map, ordered by id, but without
+        // `ClusterSpace::now` lists the disks whose node is in the cluster map, ordered by id, but without
         // their ids. Select the ids in the same way, so that the two lists can be zipped.
         let ids = topology
             .disks
@@ -242,7 +246,7 @@ impl InsightSource {
         Ok(Inventory {
             now_ms: clock.now_ms(),
             disks: ids
-                .zip(Space::now(topology, &counters, liveness, Instant::now()).disks)
+                .zip(ClusterSpace::capture(topology, &counters, liveness, Instant::now()).disks)
                 .collect(),
             pools: pools.collect(),
             trend: Trend::of(&state.gross_samples()?, &mover.savings_except(moved)),
@@ -251,15 +255,19 @@ impl InsightSource {
 
     /// Breaks down the used disk space by kind of data. Returns `None` until a scan of the kept
     /// chunks has finished.
-    fn accounts(&self, topology: &Topology, inventory: &Inventory) -> Option<Vec<ByteAccount>> {
-        let Graces {
+    fn disk_space_by_kind(
+        &self,
+        topology: &Topology,
+        inventory: &Inventory,
+    ) -> Option<Vec<ByteAccount>> {
+        let GracePeriods {
             condemned_ms,
             upload_ms,
         } = self.graces;
         let state = self.status.state.clone();
         let is_held = state.counters().1.deletion_held;
 
-        let mut holdings = Holdings {
+        let mut holdings = DiskSpaceFigures {
             pools: &Vec::from_iter(
                 inventory
                     .pools
@@ -300,7 +308,7 @@ impl InsightSource {
     pub(crate) fn bucket_usage(&self, buckets: &[Bucket]) -> Result<Vec<BucketUsage>, StoreError> {
         let topology = self.status.state.topology();
         let history = self.history()?;
-        let upkeep = self.status.upkeep()?;
+        let upkeep = self.status.moves_and_mirrors()?;
         let lifecycles = BTreeMap::from_iter(self.status.state.lifecycles()?);
 
         let describe = |bucket: &Bucket| {
@@ -336,7 +344,7 @@ impl InsightSource {
     pub(crate) fn usage(&self, role: Role) -> Result<Usage, StoreError> {
         let topology = self.status.state.topology();
         let inventory = self.inventory(&topology, &[])?;
-        let buckets = if sees_buckets(role) {
+        let buckets = if may_see_buckets(role) {
             self.largest_buckets()
         } else {
             Vec::new()
@@ -344,7 +352,9 @@ impl InsightSource {
 
         Ok(Usage {
             parts: Parts::of(&inventory, None, None),
-            accounts: self.accounts(&topology, &inventory).unwrap_or_default(),
+            accounts: self
+                .disk_space_by_kind(&topology, &inventory)
+                .unwrap_or_default(),
             buckets: self.bucket_usage(&buckets)?,
         })
     }

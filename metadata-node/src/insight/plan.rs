@@ -15,8 +15,8 @@ use super::InsightSource;
 
 /// Maximum number of pages of 1,000 objects that a plan scans. A bucket that is too large to scan
 /// is assumed to be entirely in its own pool.
-const MAX_PAGES: usize = 200;
-const MAX_TIME: Duration = Duration::from_secs(50);
+const MAX_SCANNED_PAGES: usize = 200;
+const MAX_PLANNING_TIME: Duration = Duration::from_secs(50);
 
 impl InsightSource {
     fn measure_move(
@@ -98,15 +98,18 @@ impl InsightSource {
             );
         }
 
-        let deadline = Instant::now() + MAX_TIME;
+        let deadline = Instant::now() + MAX_PLANNING_TIME;
         let mut moves = Vec::new();
         for bucket_move in &scenario.moves {
             moves.push(
-                self.measure_move(bucket_move, MAX_PAGES.div_ceil(scenario.moves.len()))
-                    .map_err(|error| match error {
-                        QueryError::Answer(error) => error,
-                        QueryError::Store(error) => RpcError::internal(error),
-                    })?,
+                self.measure_move(
+                    bucket_move,
+                    MAX_SCANNED_PAGES.div_ceil(scenario.moves.len()),
+                )
+                .map_err(|error| match error {
+                    QueryError::Answer(error) => error,
+                    QueryError::Store(error) => RpcError::internal(error),
+                })?,
             );
         }
 

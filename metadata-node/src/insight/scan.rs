@@ -13,9 +13,9 @@ use wmall_kv::StoreError;
 const MAX_WAIT: Duration = Duration::from_millis(500);
 /// A caller waits for a scan only if there is no previous result, or the previous scan took less
 /// than this.
-const QUICK: Duration = Duration::from_millis(50);
+const QUICK_SCAN_THRESHOLD: Duration = Duration::from_millis(50);
 /// The pause after a scan, as a multiple of the scan's duration.
-const REST_FACTOR: u32 = 20;
+const SCAN_PAUSE_FACTOR: u32 = 20;
 /// A cached result is discarded when it is older than this plus twice the pause between scans.
 const MAX_AGE: Duration = Duration::from_secs(600);
 
@@ -55,11 +55,11 @@ impl<T: Clone + Send + 'static> CachedScan<T> {
         let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
         progress
             .last
-            .take_if(|last| last.at.elapsed() > MAX_AGE + last.took * 2 * REST_FACTOR);
+            .take_if(|last| last.at.elapsed() > MAX_AGE + last.took * 2 * SCAN_PAUSE_FACTOR);
         let is_due = progress
             .last
             .as_ref()
-            .is_none_or(|last| last.at.elapsed() >= last.took * REST_FACTOR);
+            .is_none_or(|last| last.at.elapsed() >= last.took * SCAN_PAUSE_FACTOR);
 
         if is_due && !progress.is_running {
             let shared = self.0.clone();
@@ -83,7 +83,11 @@ impl<T: Clone + Send + 'static> CachedScan<T> {
                 .spawn(run)
                 .is_ok();
 
-            if progress.last.as_ref().is_none_or(|last| last.took < QUICK) {
+            if progress
+                .last
+                .as_ref()
+                .is_none_or(|last| last.took < QUICK_SCAN_THRESHOLD)
+            {
                 let waited =
                     finished.wait_timeout_while(progress, MAX_WAIT, |progress| progress.is_running);
                 progress = waited.unwrap_or_else(PoisonError::into_inner).0;

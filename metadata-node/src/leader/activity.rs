@@ -11,7 +11,7 @@ use wmall_proto::rpc::CallKind;
 
 /// Number of activity measurements to keep. The leader takes one each time it probes the data
 /// nodes, so this is an hour at the default interval.
-const MAX_ROUNDS: usize = 360;
+const MAX_RECORDED_ROUNDS: usize = 360;
 
 #[derive(Default)]
 struct Readings {
@@ -83,14 +83,16 @@ impl ActivityLog {
         // Below feature level 8, the data nodes report no counters.
         let round = readings.round.take().unwrap_or_default();
         if let Some(old) = readings.last_load.replace(new) {
-            readings.rounds.push_back(round.between(&old, &new));
+            readings
+                .rounds
+                .push_back(round.with_load_between(&old, &new));
         }
-        if readings.rounds.len() > MAX_ROUNDS {
+        if readings.rounds.len() > MAX_RECORDED_ROUNDS {
             readings.rounds.pop_front();
         }
     }
 
-    pub(crate) fn rounds(&self) -> Vec<Activity> {
+    pub(crate) fn recent_activity(&self) -> Vec<Activity> {
         self.lock().rounds.iter().cloned().collect()
     }
 }
@@ -105,7 +107,7 @@ mod tests {
         log.end_round(0, 0, 0);
         log.end_round(1000, 40, 0);
 
-        assert_eq!(log.rounds()[0].added, 40);
+        assert_eq!(log.recent_activity()[0].added, 40);
     }
 
     #[test]
@@ -130,7 +132,7 @@ mod tests {
         }
 
         assert_eq!(
-            log.rounds(),
+            log.recent_activity(),
             [Activity {
                 at_ms: 10_000,
                 read: 25,

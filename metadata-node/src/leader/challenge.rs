@@ -9,7 +9,7 @@
 //! keeps sending heartbeats, since withheld data is as useless as wrong data. Busy nodes are challenged again
 //! later.
 //!
-//! One task runs up to [`MAX_CONCURRENT`] challenges concurrently. Each disk's recent outcomes are kept in memory
+//! One task runs up to [`MAX_CONCURRENT_CHALLENGES`] challenges concurrently. Each disk's recent outcomes are kept in memory
 //! only, so a new leader starts without them.
 
 use std::collections::{HashMap, VecDeque};
@@ -39,9 +39,9 @@ use crate::types::Raft;
 /// Timeout for the response to a challenge.
 const CHALLENGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent challenges.
-const MAX_CONCURRENT: usize = 16;
+const MAX_CONCURRENT_CHALLENGES: usize = 16;
 /// Number of recent outcomes kept per disk.
-const HISTORY_LEN: usize = 16;
+const OUTCOMES_KEPT_PER_DISK: usize = 16;
 /// Number of failures among the recent outcomes at which a disk is quarantined.
 const QUARANTINE_THRESHOLD: usize = 3;
 /// Number of consecutive `Evaded` outcomes that are tolerated. The next one counts as `Withheld`.
@@ -49,7 +49,7 @@ const MAX_EVASIONS: usize = 10;
 
 /// The outcome of a challenge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outcome {
+enum ChallengeOutcome {
     Proven,
     /// The proof is invalid, or the disk reports the piece as missing or unreadable.
     Failed,
@@ -61,7 +61,7 @@ enum Outcome {
     Unclear,
 }
 
-impl Outcome {
+impl ChallengeOutcome {
     const ALL: [Self; 5] = [
         Self::Proven,
         Self::Failed,
@@ -83,13 +83,13 @@ impl Outcome {
 }
 
 /// Registers the counter of challenges by outcome.
-pub(crate) fn outcomes(metrics: &Metrics) -> Result<IntCounterVec, MetricsError> {
+pub(crate) fn register_outcome_counter(metrics: &Metrics) -> Result<IntCounterVec, MetricsError> {
     let help = "Disk challenges that this member issued as leader, by outcome.";
     metrics.counters(
         "wmall_challenges_total",
         help,
         "outcome",
-        &Outcome::ALL.map(Outcome::as_str),
+        &ChallengeOutcome::ALL.map(ChallengeOutcome::as_str),
     )
 }
 
@@ -110,7 +110,7 @@ pub(crate) struct Challenger {
 /// A disk's recent outcomes and its number of consecutive `Evaded` outcomes.
 #[derive(Default)]
 struct DiskHistory {
-    last: VecDeque<Outcome>,
+    last: VecDeque<ChallengeOutcome>,
     evaded: usize,
 }
 
@@ -120,31 +120,34 @@ struct ChallengeHistory(HashMap<(DiskId, Incarnation), DiskHistory>);
 
 impl ChallengeHistory {
     /// Records an outcome. Returns the reason for a quarantine if the disk has failed too often.
-    fn record(&mut self, disk: (DiskId, Incarnation), outcome: Outcome) -> Option<String> {
+    fn record(&mut self, disk: (DiskId, Incarnation), outcome: ChallengeOutcome) -> Option<String> {
         let record = self.0.entry(disk).or_default();
         let outcome = match outcome {
-            Outcome::Unclear => return None,
-            Outcome::Evaded if record.evaded < MAX_EVASIONS => {
+            ChallengeOutcome::Unclear => return None,
+            ChallengeOutcome::Evaded if record.evaded < MAX_EVASIONS => {
                 record.evaded += 1;
                 return None;
             }
             // A node that is always busy is in effect withholding the piece.
-            Outcome::Evaded => Outcome::Withheld,
+            ChallengeOutcome::Evaded => ChallengeOutcome::Withheld,
             outcome => outcome,
         };
 
         let last = &mut record.last;
         record.evaded = 0;
         last.push_back(outcome);
-        if last.len() > HISTORY_LEN {
+        if last.len() > OUTCOMES_KEPT_PER_DISK {
             last.pop_front();
         }
 
         // Only a new failure can trigger a quarantine. Earlier failures were evaluated when they occurred.
-        if outcome == Outcome::Proven {
+        if outcome == ChallengeOutcome::Proven {
             return None;
         }
-        let bad = last.iter().filter(|o| **o != Outcome::Proven).count();
+        let bad = last
+            .iter()
+            .filter(|o| **o != ChallengeOutcome::Proven)
+            .count();
         (bad >= QUARANTINE_THRESHOLD)
             .then(|| format!("it failed {bad} of its last {} challenges", last.len()))
     }
@@ -155,7 +158,7 @@ impl Challenger {
     pub(crate) async fn run(self) {
         let _frame = Frame::enter("challenges");
         let this = Arc::new(self);
-        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT));
+        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_CHALLENGES));
         let mut history = ChallengeHistory::default();
 
         loop {
@@ -195,16 +198,19 @@ impl Challenger {
             // If most disks do not respond, the likely cause is the leader's network, so do not blame them.
             let withheld = outcomes
                 .iter()
-                .filter(|(_, outcome)| *outcome == Outcome::Withheld)
+                .filter(|(_, outcome)| *outcome == ChallengeOutcome::Withheld)
                 .count();
             let cut_off = withheld > 1 && withheld * 2 > outcomes.len();
             for (disk, outcome) in outcomes {
-                if cut_off && outcome == Outcome::Withheld {
+                if cut_off && outcome == ChallengeOutcome::Withheld {
                     continue;
                 }
-                if !matches!(outcome, Outcome::Unclear | Outcome::Evaded) {
+                if !matches!(
+                    outcome,
+                    ChallengeOutcome::Unclear | ChallengeOutcome::Evaded
+                ) {
                     this.liveness
-                        .count_challenge(disk.id, outcome == Outcome::Proven);
+                        .count_challenge(disk.id, outcome == ChallengeOutcome::Proven);
                 }
 
                 let Some(why) = history.record((disk.id, disk.incarnation), outcome) else {
@@ -250,7 +256,7 @@ impl Challenger {
     }
 
     /// Challenges a disk for a random piece, and proposes a repair ticket if the proof fails.
-    async fn challenge(&self, topology: &Topology, disk: &DiskInfo) -> Outcome {
+    async fn challenge(&self, topology: &Topology, disk: &DiskInfo) -> ChallengeOutcome {
         let state = self.state.clone();
         let id = disk.id;
         let random = wmall_runtime::random::bytes();
@@ -262,12 +268,12 @@ impl Challenger {
                     %error,
                     "cannot choose a piece for a challenge"
                 );
-                return Outcome::Unclear;
+                return ChallengeOutcome::Unclear;
             }
-            _ => return Outcome::Unclear,
+            _ => return ChallengeOutcome::Unclear,
         };
         let Some(node) = topology.nodes.get(&disk.node) else {
-            return Outcome::Unclear;
+            return ChallengeOutcome::Unclear;
         };
 
         let challenge = Challenge {
@@ -284,7 +290,7 @@ impl Challenger {
         let mut outcome = self
             .send_challenge(&target, disk, &challenge, &expected)
             .await;
-        if outcome == Outcome::Withheld {
+        if outcome == ChallengeOutcome::Withheld {
             // A node that is stopping or starting also fails to respond, and must not be blamed.
             // Wait long enough for such a node to be marked unavailable for its missing heartbeats.
             tokio::time::sleep(CHALLENGE_TIMEOUT).await;
@@ -292,7 +298,7 @@ impl Challenger {
                 .liveness
                 .unavailable_disks(&self.state.topology(), Instant::now());
             outcome = match silent.contains(&disk.id) || self.links.is_cut_off_from(&target).await {
-                true => Outcome::Unclear,
+                true => ChallengeOutcome::Unclear,
                 false => {
                     self.send_challenge(&target, disk, &challenge, &expected)
                         .await
@@ -302,7 +308,7 @@ impl Challenger {
 
         if matches!(
             outcome,
-            Outcome::Proven | Outcome::Unclear | Outcome::Evaded
+            ChallengeOutcome::Proven | ChallengeOutcome::Unclear | ChallengeOutcome::Evaded
         ) {
             return outcome;
         }
@@ -317,7 +323,7 @@ impl Challenger {
                 .still_expects(disk.id, &expected)
                 .unwrap_or(false)
         {
-            return Outcome::Unclear;
+            return ChallengeOutcome::Unclear;
         }
 
         tracing::warn!(
@@ -326,8 +332,8 @@ impl Challenger {
             "disk failed a challenge"
         );
 
-        let vouched = self.has_vouched(disk, &expected);
-        if outcome == Outcome::Failed {
+        let vouched = self.should_know_of_commit(disk, &expected);
+        if outcome == ChallengeOutcome::Failed {
             let bad = Command::ReportBad {
                 disk: disk.id,
                 chunks: vec![(expected.pool, expected.chunk)],
@@ -341,12 +347,16 @@ impl Challenger {
             }
         }
 
-        if vouched { outcome } else { Outcome::Unclear }
+        if vouched {
+            outcome
+        } else {
+            ChallengeOutcome::Unclear
+        }
     }
 
     /// Whether the disk's node has seen the chunk's commit in the commit feed, or has had enough
     /// time to do so.
-    fn has_vouched(&self, disk: &DiskInfo, expected: &Expected) -> bool {
+    fn should_know_of_commit(&self, disk: &DiskInfo, expected: &Expected) -> bool {
         let epoch = self.state.counters().1.feed_epoch;
         self.liveness
             .has_read_feed(&disk.node, (epoch, expected.committed_at), Instant::now())
@@ -358,7 +368,7 @@ impl Challenger {
         disk: &DiskInfo,
         challenge: &Challenge,
         expected: &Expected,
-    ) -> Outcome {
+    ) -> ChallengeOutcome {
         let request = DataRequest::Challenge(challenge.clone()).into();
         match self
             .endpoint
@@ -368,7 +378,7 @@ impl Challenger {
             Ok(Response::Challenged(answer)) => {
                 self.verify_answer(disk, challenge, expected, &answer)
             }
-            Ok(_) => Outcome::Failed,
+            Ok(_) => ChallengeOutcome::Failed,
             Err(error) => outcome_of_error(&error),
         }
     }
@@ -379,7 +389,7 @@ impl Challenger {
         challenge: &Challenge,
         expected: &Expected,
         answer: &ChallengeAnswer,
-    ) -> Outcome {
+    ) -> ChallengeOutcome {
         let attestation = &answer.attested.attestation;
         let matches_challenge = (attestation.disk, attestation.incarnation)
             == (disk.id, disk.incarnation)
@@ -403,21 +413,21 @@ impl Challenger {
         };
 
         if matches_challenge && signed() && proven() {
-            Outcome::Proven
+            ChallengeOutcome::Proven
         } else {
-            Outcome::Failed
+            ChallengeOutcome::Failed
         }
     }
 }
 
-fn outcome_of_error(error: &RpcError) -> Outcome {
+fn outcome_of_error(error: &RpcError) -> ChallengeOutcome {
     match error.code {
         ErrorCode::NotFound
         | ErrorCode::Corrupt
         | ErrorCode::HashMismatch
-        | ErrorCode::DiskFailed => Outcome::Failed,
-        ErrorCode::Timeout | ErrorCode::Unreachable => Outcome::Withheld,
-        _ => Outcome::Evaded,
+        | ErrorCode::DiskFailed => ChallengeOutcome::Failed,
+        ErrorCode::Timeout | ErrorCode::Unreachable => ChallengeOutcome::Withheld,
+        _ => ChallengeOutcome::Evaded,
     }
 }
 
@@ -431,17 +441,21 @@ mod tests {
         let disk = (DiskId(1), Incarnation([1; 16]));
         let mut note = |outcome| memory.record(disk, outcome);
 
-        assert_eq!(note(Outcome::Failed), None);
-        assert_eq!(note(Outcome::Withheld), None);
-        (0..20).for_each(|_| assert_eq!(note(Outcome::Unclear), None));
-        (0..13).for_each(|_| assert_eq!(note(Outcome::Proven), None));
-        assert!(note(Outcome::Failed).unwrap().contains("3 of its last 16"));
+        assert_eq!(note(ChallengeOutcome::Failed), None);
+        assert_eq!(note(ChallengeOutcome::Withheld), None);
+        (0..20).for_each(|_| assert_eq!(note(ChallengeOutcome::Unclear), None));
+        (0..13).for_each(|_| assert_eq!(note(ChallengeOutcome::Proven), None));
+        assert!(
+            note(ChallengeOutcome::Failed)
+                .unwrap()
+                .contains("3 of its last 16")
+        );
 
         // Push the earlier failures out of the history.
-        (0..16).for_each(|_| drop(note(Outcome::Proven)));
-        assert_eq!(note(Outcome::Failed), None);
+        (0..16).for_each(|_| drop(note(ChallengeOutcome::Proven)));
+        assert_eq!(note(ChallengeOutcome::Failed), None);
         assert_eq!(
-            memory.record((DiskId(2), Incarnation([1; 16])), Outcome::Failed),
+            memory.record((DiskId(2), Incarnation([1; 16])), ChallengeOutcome::Failed),
             None,
             "each disk by itself"
         );
@@ -454,21 +468,25 @@ mod tests {
         let mut note = |outcome| memory.record(disk, outcome);
 
         for _ in 0..2 {
-            (0..MAX_EVASIONS).for_each(|_| assert_eq!(note(Outcome::Evaded), None));
-            assert_eq!(note(Outcome::Evaded), None);
+            (0..MAX_EVASIONS).for_each(|_| assert_eq!(note(ChallengeOutcome::Evaded), None));
+            assert_eq!(note(ChallengeOutcome::Evaded), None);
         }
 
-        assert_eq!(note(Outcome::Proven), None);
-        assert!(note(Outcome::Failed).is_some());
-        assert_eq!(note(Outcome::Proven), None, "it was judged for the three");
+        assert_eq!(note(ChallengeOutcome::Proven), None);
+        assert!(note(ChallengeOutcome::Failed).is_some());
+        assert_eq!(
+            note(ChallengeOutcome::Proven),
+            None,
+            "it was judged for the three"
+        );
     }
 
     #[test]
     fn busy_is_no_failure() {
         let of = |code| outcome_of_error(&RpcError::new(code, "x"));
-        assert_eq!(of(ErrorCode::Busy), Outcome::Evaded);
-        assert_eq!(of(ErrorCode::ShuttingDown), Outcome::Evaded);
-        assert_eq!(of(ErrorCode::NotFound), Outcome::Failed);
-        assert_eq!(of(ErrorCode::Timeout), Outcome::Withheld);
+        assert_eq!(of(ErrorCode::Busy), ChallengeOutcome::Evaded);
+        assert_eq!(of(ErrorCode::ShuttingDown), ChallengeOutcome::Evaded);
+        assert_eq!(of(ErrorCode::NotFound), ChallengeOutcome::Failed);
+        assert_eq!(of(ErrorCode::Timeout), ChallengeOutcome::Withheld);
     }
 }

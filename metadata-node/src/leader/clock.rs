@@ -4,7 +4,7 @@
 //! that members and data nodes report. A minority of wrong clocks therefore cannot affect retention, locks,
 //! fences or expiry.
 //!
-//! `advance` and `follower_time_ms` hold the rules. The rest is in-memory state: each node's last reported time and
+//! `next_cluster_time_ms` and `follower_time_ms` hold the rules. The rest is in-memory state: each node's last reported time and
 //! the last reading. It is bounded by the number of members and registered data nodes.
 
 use std::collections::HashMap;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use wmall_proto::NodeName;
 use wmall_proto::clock::CATCH_UP_RATE;
-use wmall_proto::release::WALL_CLOCK;
+use wmall_proto::release::WALL_CLOCK_PERIODS_LEVEL;
 use wmall_proto::status::ClockStatus;
 use wmall_state::{Clock, State};
 
@@ -39,7 +39,7 @@ fn median(mut readings: Vec<u64>) -> Option<u64> {
 /// Returns the new cluster time, `elapsed_ms` of the leader's monotonic time after the reading
 /// `before`. The clock moves towards `median`, the median of the nodes' wall clocks, and stands
 /// still if that is unknown.
-fn advance(before: Clock, elapsed_ms: u64, median: Option<u64>) -> u64 {
+fn next_cluster_time_ms(before: Clock, elapsed_ms: u64, median: Option<u64>) -> u64 {
     let Some(median) = median else {
         return before.now_ms;
     };
@@ -99,7 +99,7 @@ pub struct ClusterClock {
 
 /// The cluster time and each node's clock skew, for the cluster status.
 #[derive(Default)]
-pub(crate) struct Clocks {
+pub(crate) struct ClockSkewReport {
     pub(crate) now_ms: u64,
     /// How far the cluster clock lags the median of the nodes' clocks, in milliseconds.
     pub(crate) behind_ms: u64,
@@ -141,7 +141,7 @@ impl ClusterClock {
     }
 
     /// Returns the timestamp for a new Raft entry. Only the leader advances the clock.
-    pub(crate) fn stamp(&self) -> u64 {
+    pub(crate) fn entry_timestamp_ms(&self) -> u64 {
         match self.raft.get().is_some_and(is_leader) {
             true => self.now_ms(),
             false => self.state.clock().now_ms,
@@ -149,28 +149,28 @@ impl ClusterClock {
     }
 
     /// Returns the median of the nodes' wall clocks, if the cluster clock lags it and the feature
-    /// level is at least `WALL_CLOCK`.
+    /// level is at least `WALL_CLOCK_PERIODS_LEVEL`.
     ///
     /// The result is at most `MAX_LEADER_SKEW_MS` ahead of this member's own clock, so that data
     /// nodes cannot prolong locks by reporting a false time.
-    pub(crate) fn wall_ms(&self) -> Option<u64> {
+    pub(crate) fn wall_ms_if_lagging(&self) -> Option<u64> {
         let readings = self.readings(&self.lock(), Instant::now())?;
         let latest_ms = wmall_runtime::clock::now_ms() + MAX_LEADER_SKEW_MS;
         let wall_ms = median(readings.into_iter().map(|(_, ms)| ms).collect())?.min(latest_ms);
 
         let lags = wall_ms > self.now_ms() + NEGLIGIBLE_LAG_MS;
-        (lags && self.state.feature_level() >= WALL_CLOCK).then_some(wall_ms)
+        (lags && self.state.feature_level() >= WALL_CLOCK_PERIODS_LEVEL).then_some(wall_ms)
     }
 
     /// Returns the start time for a period that a user sets: the wall-clock time while the cluster
     /// clock lags, and otherwise the cluster time.
-    pub(crate) fn date_ms(&self) -> u64 {
-        self.wall_ms().unwrap_or_else(|| self.now_ms())
+    pub(crate) fn user_period_start_ms(&self) -> u64 {
+        self.wall_ms_if_lagging().unwrap_or_else(|| self.now_ms())
     }
 
     /// Returns whether the clock still awaits its first reading, in a new or restored cluster. No time-based
     /// decision is made until then.
-    pub(crate) fn is_pending(&self) -> bool {
+    pub(crate) fn awaits_first_reading(&self) -> bool {
         self.state.clock().may_jump && self.now_ms() <= self.state.clock().now_ms
     }
 
@@ -237,7 +237,7 @@ impl ClusterClock {
         };
 
         let elapsed_ms = now.saturating_duration_since(at).as_millis() as u64;
-        let now_ms = advance(
+        let now_ms = next_cluster_time_ms(
             last,
             elapsed_ms,
             readings
@@ -307,15 +307,15 @@ impl ClusterClock {
     }
 
     /// Returns the cluster time and each node's offset from the median.
-    pub(crate) fn clocks(&self) -> Clocks {
+    pub(crate) fn skew_report(&self) -> ClockSkewReport {
         let now_ms = self.now_ms();
         let now = Instant::now();
         let readings = self.readings(&self.lock(), now).unwrap_or_default();
         let middle = median(readings.iter().map(|(_, ms)| *ms).collect());
         let Some(middle) = middle else {
-            return Clocks {
+            return ClockSkewReport {
                 now_ms,
-                ..Clocks::default()
+                ..ClockSkewReport::default()
             };
         };
 
@@ -331,7 +331,7 @@ impl ClusterClock {
 
         let behind_ms = middle.saturating_sub(now_ms);
         let ahead_ms = now_ms.saturating_sub(middle);
-        Clocks {
+        ClockSkewReport {
             now_ms,
             behind_ms,
             ahead_ms,
@@ -362,19 +362,19 @@ mod tests {
 
     #[test]
     fn clock_never_advances_past_the_median() {
-        assert_eq!(advance(clock(1000), 50, Some(1050)), 1050);
+        assert_eq!(next_cluster_time_ms(clock(1000), 50, Some(1050)), 1050);
         assert_eq!(
-            advance(clock(1000), 50, Some(1020)),
+            next_cluster_time_ms(clock(1000), 50, Some(1020)),
             1020,
             "a monotonic clock that is fast"
         );
         assert_eq!(
-            advance(clock(1000), 50, Some(900)),
+            next_cluster_time_ms(clock(1000), 50, Some(900)),
             1000,
             "it never goes back"
         );
         assert_eq!(
-            advance(clock(1000), 50, None),
+            next_cluster_time_ms(clock(1000), 50, None),
             1000,
             "nor on by one clock alone"
         );
@@ -407,26 +407,32 @@ mod tests {
 
         // For three seconds all clocks are a year ahead.
         for _ in 0..30 {
-            now = clock(advance(now, 100, Some(now.now_ms + YEAR)));
+            now = clock(next_cluster_time_ms(now, 100, Some(now.now_ms + YEAR)));
         }
         assert_eq!(now.now_ms, 1000 + 6000);
 
         // Once the clocks are correct again, the cluster clock waits for them to catch up.
-        assert_eq!(advance(now, 100, Some(4100)), 7000);
-        assert_eq!(advance(now, 100, Some(7100)), 7100);
+        assert_eq!(next_cluster_time_ms(now, 100, Some(4100)), 7000);
+        assert_eq!(next_cluster_time_ms(now, 100, Some(7100)), 7100);
     }
 
     #[test]
     fn new_or_restored_clock_jumps_to_the_median() {
         let new = Clock::default();
-        assert_eq!(advance(new, 0, Some(1_700_000_000_000)), 1_700_000_000_000);
-        assert_eq!(advance(new, 0, None), 0);
+        assert_eq!(
+            next_cluster_time_ms(new, 0, Some(1_700_000_000_000)),
+            1_700_000_000_000
+        );
+        assert_eq!(next_cluster_time_ms(new, 0, None), 0);
 
         let restored = Clock {
             now_ms: 5000,
             may_jump: true,
         };
-        assert_eq!(advance(restored, 0, Some(900)), 5000);
-        assert_eq!(advance(restored, 0, Some(9_000_000)), 9_000_000);
+        assert_eq!(next_cluster_time_ms(restored, 0, Some(900)), 5000);
+        assert_eq!(
+            next_cluster_time_ms(restored, 0, Some(9_000_000)),
+            9_000_000
+        );
     }
 }

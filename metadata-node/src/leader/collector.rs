@@ -21,11 +21,11 @@ use crate::types::Raft;
 /// Interval between rounds when there is no backlog.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum age of the last entry's timestamp, in milliseconds, before the leader proposes a `Tick`.
-const TICK_MS: u64 = 60_000;
+const IDLE_TICK_INTERVAL_MS: u64 = 60_000;
 /// Maximum number of expired items per command.
 const MAX_EXPIRED_ITEMS: usize = 256;
 /// Maximum number of chunks or upload parts per command.
-const MAX_CHUNKS: usize = 4096;
+const MAX_CHUNKS_PER_COMMAND: usize = 4096;
 /// Maximum number of chunk references that one `ReleaseLists` command releases.
 const MAX_RELEASED_CHUNKS: u64 = 8192;
 
@@ -37,13 +37,13 @@ pub(crate) fn new_epoch() -> u64 {
 
 /// Returns the first replica set version for a metadata incarnation that starts at `now_ms`. It exceeds all
 /// versions of earlier incarnations, because no replica set changes 65,536 times in a millisecond.
-fn rows_from(now_ms: u64) -> u64 {
+fn first_replica_set_version(now_ms: u64) -> u64 {
     now_ms << 16
 }
 
 /// Grace periods of the garbage collector.
 #[derive(Debug, Clone, Copy)]
-pub struct Graces {
+pub struct GracePeriods {
     /// Time from the release of a chunk's last reference to its deletion, in milliseconds.
     pub condemned_ms: u64,
     /// Time from the start of an upload until it is fenced, in milliseconds.
@@ -56,7 +56,7 @@ pub struct Collector {
     pub(crate) state: Arc<State>,
     pub(crate) proposer: Proposer,
     pub(crate) clock: Arc<ClusterClock>,
-    pub(crate) graces: Graces,
+    pub(crate) graces: GracePeriods,
     /// Initial feature level of a new cluster.
     pub(crate) first_level: u32,
 }
@@ -68,7 +68,7 @@ impl Collector {
         loop {
             let task = || wmall_traces::task("garbage collection", None, None);
             let more = if self.is_leader() {
-                self.round().instrument(task()).await
+                self.run_collection_round().instrument(task()).await
             } else {
                 Ok(false)
             };
@@ -93,10 +93,10 @@ impl Collector {
     }
 
     /// Runs one round. Returns `true` if more work remains.
-    async fn round(&self) -> Result<bool, RpcError> {
+    async fn run_collection_round(&self) -> Result<bool, RpcError> {
         let _frame = Frame::enter("round");
         let now = self.clock.now_ms();
-        if self.clock.is_pending() {
+        if self.clock.awaits_first_reading() {
             return Ok(false);
         }
 
@@ -105,7 +105,7 @@ impl Collector {
             // Use the later of the cluster clock and the wall clock. A lagging clock could produce
             // replica set versions that an earlier incarnation of the metadata has already used.
             let epoch = new_epoch();
-            let rows_from = rows_from(now.max(wmall_runtime::clock::now_ms()));
+            let rows_from = first_replica_set_version(now.max(wmall_runtime::clock::now_ms()));
             self.proposer
                 .propose(None, Command::BeginEpoch { epoch, rows_from })
                 .await?;
@@ -125,7 +125,13 @@ impl Collector {
             }
         }
 
-        if now > self.state.clock().now_ms.saturating_add(TICK_MS) {
+        if now
+            > self
+                .state
+                .clock()
+                .now_ms
+                .saturating_add(IDLE_TICK_INTERVAL_MS)
+        {
             self.proposer.propose(None, Command::Tick).await?;
         }
 
@@ -172,10 +178,10 @@ impl Collector {
         let up_to = now.saturating_sub(self.graces.condemned_ms);
         let chunks = self
             .state
-            .condemned(up_to, MAX_CHUNKS)
+            .condemned(up_to, MAX_CHUNKS_PER_COMMAND)
             .map_err(RpcError::internal)?;
         if !chunks.is_empty() {
-            more |= chunks.len() == MAX_CHUNKS;
+            more |= chunks.len() == MAX_CHUNKS_PER_COMMAND;
             self.proposer
                 .propose(None, Command::DeleteChunks(chunks))
                 .await?;
@@ -195,10 +201,10 @@ impl Collector {
 
         let parts = self
             .state
-            .fenced_parts(MAX_CHUNKS)
+            .fenced_parts(MAX_CHUNKS_PER_COMMAND)
             .map_err(RpcError::internal)?;
         if !parts.is_empty() {
-            more |= parts.len() == MAX_CHUNKS;
+            more |= parts.len() == MAX_CHUNKS_PER_COMMAND;
             self.proposer
                 .propose(None, Command::DropParts(parts))
                 .await?;

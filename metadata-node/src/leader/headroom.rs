@@ -14,24 +14,24 @@ use wmall_proto::lifecycle::MovePlan;
 use wmall_state::State;
 
 use super::liveness::Liveness;
-use super::space::Space;
+use super::space::ClusterSpace;
 
 /// The time that written bytes take to appear in the disks' reports.
 const REPORT_DELAY: Duration = Duration::from_secs(3);
 const MEASURE_EVERY: Duration = Duration::from_millis(250);
 
-struct Measurement {
+struct CapacityMeasurement {
     at: Instant,
     capacity: CapacityReport,
     /// Disk space of the chunks that await deletion.
     released_bytes: u64,
 }
 
-impl Measurement {
+impl CapacityMeasurement {
     fn take(state: &State, liveness: &Liveness) -> Self {
         let at = Instant::now();
         let (_, counters) = state.counters();
-        let space = Space::now(&state.topology(), &counters, liveness, at);
+        let space = ClusterSpace::capture(&state.topology(), &counters, liveness, at);
 
         let released = space
             .pools
@@ -46,8 +46,8 @@ impl Measurement {
 }
 
 #[derive(Default)]
-pub(super) struct Headroom {
-    measured: Mutex<Option<Measurement>>,
+pub(super) struct MoveSpaceReserver {
+    measured: Mutex<Option<CapacityMeasurement>>,
     /// Disk space reserved for moves between pools, whose writes may not yet appear in the usage
     /// that the disks report.
     reserved_bytes: Arc<AtomicU64>,
@@ -71,7 +71,7 @@ impl Drop for Reservation {
     }
 }
 
-impl Headroom {
+impl MoveSpaceReserver {
     /// Reserves the disk space for a move. Waits if the move would fit without the reservations of
     /// other moves, which eventually finish or fail. The error is a message for the operator.
     pub(super) async fn reserve(
@@ -81,7 +81,7 @@ impl Headroom {
         plan: &MovePlan,
     ) -> Result<Reservation, String> {
         // A new leader must first wait for the disks to report their usage.
-        let led_for = liveness.led_for(Instant::now()).unwrap_or_default();
+        let led_for = liveness.time_as_leader(Instant::now()).unwrap_or_default();
         if led_for < REPORT_DELAY {
             tokio::time::sleep(REPORT_DELAY - led_for).await;
         }
@@ -90,18 +90,20 @@ impl Headroom {
         loop {
             let mut measured = self.measured.lock().await;
             measured.take_if(|last| last.at.elapsed() >= MEASURE_EVERY);
-            let Measurement {
+            let CapacityMeasurement {
                 capacity,
                 released_bytes,
                 ..
-            } = measured.get_or_insert_with(|| Measurement::take(state, liveness));
+            } = measured.get_or_insert_with(|| CapacityMeasurement::take(state, liveness));
             if bytes > 0 && capacity.lacks_nodes() {
                 return Err("too few data nodes are in service, so moves wait".into());
             }
-            let ceiling = capacity.move_ceiling_ppm(plan.released_bytes > bytes, *released_bytes);
+            let ceiling =
+                capacity.max_fullness_ppm_for_moves(plan.released_bytes > bytes, *released_bytes);
 
             if bytes == 0
-                || capacity.ratio_with(self.reserved_bytes.load(Relaxed) + bytes) <= ceiling
+                || capacity.fullness_ppm_after_writing(self.reserved_bytes.load(Relaxed) + bytes)
+                    <= ceiling
             {
                 self.reserved_bytes.fetch_add(bytes, Relaxed);
                 return Ok(Reservation {
@@ -109,7 +111,7 @@ impl Headroom {
                     bytes,
                 });
             }
-            if capacity.ratio_with(bytes) > ceiling {
+            if capacity.fullness_ppm_after_writing(bytes) > ceiling {
                 return Err(format!(
                     "the cluster is {}, so moves wait until old pieces are deleted or disks are added",
                     capacity.fullness()

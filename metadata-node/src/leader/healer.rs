@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use wmall_client_store::{Client, ClientError, Source};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::lifecycle::Cursor;
-use wmall_proto::release::WHOLE_COPIES;
+use wmall_proto::release::COPY_ORIGINS_LEVEL;
 use wmall_proto::{FileId, RpcError};
 
 use super::reencode::Reencoder;
@@ -24,7 +24,7 @@ pub(super) async fn run(raft: Raft, reencoder: Arc<Reencoder>) {
     loop {
         let started = Instant::now();
         if crate::raft::is_leader(&raft)
-            && reencoder.state.feature_level() >= WHOLE_COPIES
+            && reencoder.state.feature_level() >= COPY_ORIGINS_LEVEL
             && let Err(error) = heal_lost_files(&reencoder).await
         {
             tracing::warn!(%error, "cannot search other pools for lost files; retrying");
@@ -58,7 +58,9 @@ async fn heal_lost_files(reencoder: &Reencoder) -> Result<(), ClientError> {
         next = after;
 
         for file in files {
-            if let Err(error) = Box::pin(heal(&reencoder.client().await?, file)).await {
+            if let Err(error) =
+                Box::pin(repair_from_other_pool(&reencoder.client().await?, file)).await
+            {
                 tracing::warn!(%file, %error, "cannot repair a file from another pool; retrying");
             }
         }
@@ -67,7 +69,7 @@ async fn heal_lost_files(reencoder: &Reencoder) -> Result<(), ClientError> {
     Ok(())
 }
 
-async fn heal(client: &Client, file: FileId) -> Result<(), ClientError> {
+async fn repair_from_other_pool(client: &Client, file: FileId) -> Result<(), ClientError> {
     let damage = client.damage(file).await?;
     if !damage.is_readable {
         return Ok(());

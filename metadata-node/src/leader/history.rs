@@ -17,7 +17,7 @@ pub(crate) fn largest_buckets(state: &State) -> Result<Vec<Bucket>, StoreError> 
     Ok(all)
 }
 
-pub(super) fn record(
+pub(super) fn build_usage_record(
     state: &State,
     report: &CapacityReport,
     at_ms: u64,

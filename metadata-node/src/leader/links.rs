@@ -15,11 +15,11 @@ use wmall_state::State;
 use wmall_transport::{Endpoint, Target};
 
 use super::liveness::Liveness;
-use super::writes::refusing_groups;
+use super::writes::count_groups_without_write_quorum;
 use crate::types::Raft;
 
 /// Timeout for a node to call the others.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between two attempts to connect to the other members.
 const CONNECT_EVERY: Duration = Duration::from_millis(500);
 
@@ -60,7 +60,7 @@ impl LinkMonitor {
             tokio::time::sleep(every).await;
 
             let nodes = if crate::raft::is_leader(&self.raft) {
-                self.nodes()
+                self.nodes_to_probe()
             } else {
                 Vec::new()
             };
@@ -103,7 +103,7 @@ impl LinkMonitor {
 
     /// Returns the nodes to probe: the metadata nodes and one responsive data node per zone, up to
     /// `MAX_PROBED`.
-    pub(crate) fn nodes(&self) -> Vec<Target> {
+    pub(crate) fn nodes_to_probe(&self) -> Vec<Target> {
         let topology = self.state.topology();
         let up = topology
             .nodes
@@ -139,7 +139,7 @@ impl LinkMonitor {
         let running =
             BTreeSet::from_iter(reached.chain(links.iter().map(|link| link.from.clone())));
         links.retain(|link| running.contains(&link.to));
-        NetworkStatus::new(links, |site| self.is_critical(site))
+        NetworkStatus::new(links, |site| self.is_critical_site(site))
     }
 
     /// Returns whether another member reaches a node that this member does not reach.
@@ -173,7 +173,7 @@ impl LinkMonitor {
         } else {
             match self
                 .endpoint
-                .call(from, &MetadataRequest::Probe(nodes).into(), TIMEOUT)
+                .call(from, &MetadataRequest::Probe(nodes).into(), PROBE_TIMEOUT)
                 .await
             {
                 Ok(Response::Probed(paths)) => paths,
@@ -192,7 +192,7 @@ impl LinkMonitor {
 
     /// Returns whether losing `site`, given as the names of its nodes, would leave no majority of
     /// the metadata nodes, or would make more placement groups reject writes.
-    fn is_critical(&self, site: &BTreeSet<String>) -> bool {
+    fn is_critical_site(&self, site: &BTreeSet<String>) -> bool {
         let topology = self.state.topology();
         let members_left = topology
             .members
@@ -214,7 +214,7 @@ impl LinkMonitor {
                 .is_some_and(|node| !zones.contains(&node.zone))
         });
 
-        let refusing = |disks| refusing_groups(&topology, &disks);
+        let refusing = |disks| count_groups_without_write_quorum(&topology, &disks);
         2 * members_left <= topology.members.len()
             || refusing(disks_left.collect()) > refusing(topology.disks.keys().copied().collect())
     }

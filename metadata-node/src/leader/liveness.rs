@@ -15,9 +15,9 @@ use wmall_state::UnavailableDisks;
 
 /// A node that has sent heartbeats continuously for this long is assumed to have caught up with the commit
 /// feed, whatever position it reports.
-const FOLLOW_GRACE: Duration = Duration::from_secs(600);
+const FEED_CATCH_UP_GRACE: Duration = Duration::from_secs(600);
 /// Silence after which a process is considered gone. A running process sends a heartbeat every second.
-const GONE_AFTER: Duration = Duration::from_millis(2500);
+const PROCESS_GONE_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Time after which a rejected duplicate process is considered gone. A running one retries every five
 /// seconds.
 const DUPLICATE_GONE_AFTER: Duration = Duration::from_secs(30);
@@ -26,9 +26,9 @@ const DUPLICATE_GONE_AFTER: Duration = Duration::from_secs(30);
 const FIRST_HEARTBEAT_WAIT: Duration = Duration::from_secs(5);
 
 /// The leader counts how often a node's heartbeats resumed after a gap within this period. The
-/// count is capped at `MAX_RETURNS`.
-const RETURNS_WINDOW: Duration = Duration::from_secs(3600);
-const MAX_RETURNS: usize = 32;
+/// count is capped at `MAX_RECORDED_HEARTBEAT_GAPS`.
+const HEARTBEAT_GAP_WINDOW: Duration = Duration::from_secs(3600);
+const MAX_RECORDED_HEARTBEAT_GAPS: usize = 32;
 
 /// A node's last heartbeat and recent history.
 #[derive(Clone)]
@@ -108,13 +108,13 @@ impl Liveness {
 
     /// Returns the number of challenges that each disk has passed and failed under this leader,
     /// preceded by a random id that changes whenever the counts restart.
-    pub(crate) fn challenges(&self) -> (u64, HashMap<DiskId, (u64, u64)>) {
+    pub(crate) fn challenge_counts(&self) -> (u64, HashMap<DiskId, (u64, u64)>) {
         let memory = self.lock();
         (memory.tally_id, memory.challenges.clone())
     }
 
     /// Returns how long this member has been the leader, or `None` if it is not.
-    pub fn led_for(&self, now: Instant) -> Option<Duration> {
+    pub fn time_as_leader(&self, now: Instant) -> Option<Duration> {
         self.lock()
             .leading_since
             .map(|since| now.saturating_duration_since(since))
@@ -130,7 +130,7 @@ impl Liveness {
 
     /// Returns whether the leader's liveness information is complete: every node has sent a heartbeat or has
     /// had enough time to do so.
-    pub fn is_settled(&self, topology: &Topology, now: Instant) -> bool {
+    pub fn knows_state_of_all_nodes(&self, topology: &Topology, now: Instant) -> bool {
         const MARGIN: Duration = Duration::from_secs(5);
         let memory = self.lock();
         let Some(since) = memory.leading_since else {
@@ -151,7 +151,12 @@ impl Liveness {
 
     /// Returns whether the process registered as `node` has stopped sending heartbeats, so that `successor`
     /// may replace it. Returns `None` if it is too early to tell.
-    pub fn has_gone(&self, node: &NodeName, successor: [u8; 16], now: Instant) -> Option<bool> {
+    pub fn has_registered_process_stopped(
+        &self,
+        node: &NodeName,
+        successor: [u8; 16],
+        now: Instant,
+    ) -> Option<bool> {
         let mut memory = self.lock();
         let heard = memory.heard.get(node).map(|heard| heard.at);
         let asked = memory
@@ -166,7 +171,7 @@ impl Liveness {
             return (now.saturating_duration_since(asked.1) >= FIRST_HEARTBEAT_WAIT)
                 .then_some(true);
         };
-        if now.saturating_duration_since(at) >= GONE_AFTER {
+        if now.saturating_duration_since(at) >= PROCESS_GONE_TIMEOUT {
             return Some(true);
         }
         (at > asked.1).then_some(false)
@@ -209,7 +214,7 @@ impl Liveness {
         let mut returns = before.map(|b| b.returns).unwrap_or_default();
         if comes_back {
             returns.push_back(now);
-            returns.drain(..returns.len().saturating_sub(MAX_RETURNS));
+            returns.drain(..returns.len().saturating_sub(MAX_RECORDED_HEARTBEAT_GAPS));
         }
 
         let heard = LastHeartbeat {
@@ -224,7 +229,7 @@ impl Liveness {
     }
 
     /// Returns how often the node's heartbeats resumed after a gap in the last hour.
-    pub fn returns(&self, node: &NodeName, now: Instant) -> u64 {
+    pub fn recent_heartbeat_gap_count(&self, node: &NodeName, now: Instant) -> u64 {
         let memory = self.lock();
         let Some(heard) = memory.heard.get(node) else {
             return 0;
@@ -232,24 +237,24 @@ impl Liveness {
         heard
             .returns
             .iter()
-            .filter(|at| now.saturating_duration_since(**at) < RETURNS_WINDOW)
+            .filter(|at| now.saturating_duration_since(**at) < HEARTBEAT_GAP_WINDOW)
             .count() as u64
     }
 
     /// Returns the process information from the node's last heartbeat.
-    pub fn facts(&self, node: &NodeName) -> Option<ProcessFacts> {
+    pub fn process_facts(&self, node: &NodeName) -> Option<ProcessFacts> {
         self.lock().heard.get(node).map(|heard| heard.facts)
     }
 
     /// Returns whether the node has read the commit feed up to the given position, or has had
-    /// [`FOLLOW_GRACE`] to do so.
+    /// [`FEED_CATCH_UP_GRACE`] to do so.
     pub fn has_read_feed(&self, node: &NodeName, (epoch, index): (u64, u64), now: Instant) -> bool {
         let memory = self.lock();
         let Some(heard) = memory.heard.get(node) else {
             return false;
         };
         let followed = heard.feed.0 == epoch && heard.feed.1 >= index;
-        followed || now.saturating_duration_since(heard.since) >= FOLLOW_GRACE
+        followed || now.saturating_duration_since(heard.since) >= FEED_CATCH_UP_GRACE
     }
 
     /// Returns a node's state, the time since its last heartbeat (`None` if this leader has received none),
@@ -348,10 +353,12 @@ mod tests {
         );
         liveness.record_heartbeat(heartbeat.clone(), at(4));
         assert!(liveness.heard_after(&node, at(3)) && !liveness.heard_after(&node, at(4)));
-        assert_eq!(liveness.led_for(at(5)), Some(Duration::from_secs(5)));
+        assert_eq!(liveness.time_as_leader(at(5)), Some(Duration::from_secs(5)));
 
         // The last heartbeat was at 4 s. A successor must wait until the node has been silent long enough.
-        let has_gone = |successor, at_s| liveness.has_gone(&node, [successor; 16], at(at_s));
+        let has_gone = |successor, at_s| {
+            liveness.has_registered_process_stopped(&node, [successor; 16], at(at_s))
+        };
         assert_eq!(
             [3, 5, 7].map(|at_s| has_gone(1, at_s)),
             [Some(false), Some(false), Some(true)]
@@ -370,7 +377,7 @@ mod tests {
         assert!(!liveness.record_rejection(&node, at(39)));
 
         let unheard = NodeName::new("data-2").unwrap();
-        let has_gone = |at_s| liveness.has_gone(&unheard, [1; 16], at(at_s));
+        let has_gone = |at_s| liveness.has_registered_process_stopped(&unheard, [1; 16], at(at_s));
         assert_eq!([5, 9, 10].map(has_gone), [None, None, Some(true)]);
 
         assert_eq!(
@@ -383,18 +390,18 @@ mod tests {
         assert!(followed(5, (0, 0)) && !followed(5, (0, 1)) && !followed(5, (7, 0)));
         assert!(followed(604, (7, 9)), "it has had the time");
 
-        assert_eq!(liveness.returns(&node, at(604)), 0);
+        assert_eq!(liveness.recent_heartbeat_gap_count(&node, at(604)), 0);
         liveness.record_heartbeat(heartbeat, at(604));
         assert_eq!(
             (
-                liveness.returns(&node, at(605)),
-                liveness.returns(&node, at(4300))
+                liveness.recent_heartbeat_gap_count(&node, at(605)),
+                liveness.recent_heartbeat_gap_count(&node, at(4300))
             ),
             (1, 0)
         );
 
         liveness.set_leading(false, at(605));
-        assert_eq!(liveness.led_for(at(606)), None);
+        assert_eq!(liveness.time_as_leader(at(606)), None);
         liveness.set_leading(true, at(700));
         assert_eq!(
             liveness.node_state(&node, at(702)).0,

@@ -27,15 +27,15 @@ use crate::types::Raft;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of files of one bucket that move concurrently.
-const MAX_CONCURRENT: usize = 64;
+const MAX_CONCURRENT_MOVES: usize = 64;
 /// Delay after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Clients use a bucket's previous pool for up to this many milliseconds after the bucket has moved.
-const SETTLE_MS: u64 = 2_500;
+const STALE_POOL_WINDOW_MS: u64 = 2_500;
 /// The longest normal wait between two passes of a bucket's lifecycle rules. A slow scan can exceed
 /// this limit, because the wait is always at least ten times as long as the last pass spent
 /// scanning.
-const MAX_INTERVAL_MS: u64 = 3_600_000;
+const MAX_RULE_PASS_INTERVAL_MS: u64 = 3_600_000;
 
 #[derive(Default)]
 struct TaskReport {
@@ -52,7 +52,7 @@ impl MoverReports {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn stalled(&self) -> Vec<(BucketName, String)> {
+    pub(crate) fn stalled_buckets(&self) -> Vec<(BucketName, String)> {
         self.lock()
             .iter()
             .filter_map(|(task, report)| Some((task.bucket.clone(), report.stalled.clone()?)))
@@ -78,7 +78,7 @@ impl MoverReports {
         all
     }
 
-    fn stall(&self, task: &TaskKey, why: String) {
+    fn record_stall(&self, task: &TaskKey, why: String) {
         tracing::warn!(name: "move_stalled", bucket = %task.bucket, why, "a move or a lifecycle rule cannot finish; retrying");
         self.lock().entry(task.clone()).or_default().stalled = Some(why);
     }
@@ -99,7 +99,7 @@ struct TaskKey {
 
 /// The job or the rules that a task carries out. The task is restarted when this value changes.
 #[derive(Clone, PartialEq)]
-enum Work {
+enum MoverAssignment {
     Job {
         number: u64,
         request: MoveRequest,
@@ -134,7 +134,7 @@ impl Mover {
             this.reencoder.clone(),
         )));
 
-        let mut running = BTreeMap::<TaskKey, (Work, AbortOnDropHandle<()>)>::new();
+        let mut running = BTreeMap::<TaskKey, (MoverAssignment, AbortOnDropHandle<()>)>::new();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
 
@@ -152,7 +152,7 @@ impl Mover {
                     (
                         work.clone(),
                         AbortOnDropHandle::new(wmall_tasks::spawn(
-                            this.clone().work(task, work, cursor),
+                            this.clone().run_task(task, work, cursor),
                         )),
                     )
                 });
@@ -161,11 +161,11 @@ impl Mover {
     }
 
     /// Returns the tasks that should be running, each with the cursor to start from.
-    fn desired_tasks(&self) -> Result<BTreeMap<TaskKey, (Work, Cursor)>, StoreError> {
+    fn desired_tasks(&self) -> Result<BTreeMap<TaskKey, (MoverAssignment, Cursor)>, StoreError> {
         let mut all = BTreeMap::new();
         let awaits_review = self.state.counters().1.deletion_held;
         if !crate::raft::is_leader(&self.raft)
-            || self.clock.is_pending()
+            || self.clock.awaits_first_reading()
             || self.state.is_indexing()?
             || awaits_review
         {
@@ -179,7 +179,7 @@ impl Mover {
                     kind: RuleKind::of(rule),
                 };
                 all.entry(task)
-                    .or_insert_with(|| (Work::Rules(rules.clone()), Cursor::default()));
+                    .or_insert_with(|| (MoverAssignment::Rules(rules.clone()), Cursor::default()));
             }
         }
 
@@ -198,7 +198,7 @@ impl Mover {
                 continue;
             }
 
-            let work = Work::Job {
+            let work = MoverAssignment::Job {
                 number: stored.job.number,
                 request: stored.request,
                 created_ms: stored.job.created_ms,
@@ -209,13 +209,13 @@ impl Mover {
         Ok(all)
     }
 
-    async fn work(self: Arc<Self>, task: TaskKey, work: Work, mut cursor: Cursor) {
+    async fn run_task(self: Arc<Self>, task: TaskKey, work: MoverAssignment, mut cursor: Cursor) {
         loop {
             let wait = self
-                .round(&task, &work, &mut cursor)
+                .run_pass_and_choose_delay(&task, &work, &mut cursor)
                 .await
                 .unwrap_or_else(|error| {
-                    self.reports.stall(&task, error.reason);
+                    self.reports.record_stall(&task, error.reason);
                     RETRY_DELAY
                 });
             tokio::time::sleep(wait).await;
@@ -223,38 +223,42 @@ impl Mover {
     }
 
     /// Makes one pass, and returns the time until the next one. A job ends when a whole pass finds nothing to move.
-    async fn round(
+    async fn run_pass_and_choose_delay(
         &self,
         task: &TaskKey,
-        work: &Work,
+        work: &MoverAssignment,
         cursor: &mut Cursor,
     ) -> Result<Duration, RpcError> {
         let is_full_pass = *cursor == Cursor::default();
-        let started_ms = self.clock.date_ms();
+        let started_ms = self.clock.user_period_start_ms();
         let mut scanning = Duration::ZERO;
-        let pass = self.pass(task, work, cursor, &mut scanning).await?;
+        let pass = self
+            .process_due_objects(task, work, cursor, &mut scanning)
+            .await?;
 
         let wait = match work {
             _ if pass == PassOutcome::Failed => RETRY_DELAY,
-            Work::Rules(rules) => Duration::from_millis(
+            MoverAssignment::Rules(rules) => Duration::from_millis(
                 rules
                     .iter()
                     .filter(|rule| {
                         rule.filter.from_ms.is_none() && rule.action != Action::PruneMarkers
                     })
                     .map(|rule| rule.objects.older_than_ms / 10)
-                    .fold(MAX_INTERVAL_MS, u64::min)
+                    .fold(MAX_RULE_PASS_INTERVAL_MS, u64::min)
                     .max(1000),
             ),
-            Work::Job { .. } if pass == PassOutcome::Moved || !is_full_pass => {
+            MoverAssignment::Job { .. } if pass == PassOutcome::Moved || !is_full_pass => {
                 return Ok(Duration::ZERO);
             }
-            Work::Job {
+            MoverAssignment::Job {
                 number,
                 request,
                 created_ms,
             } => {
-                if request.objects != Selection::default() || started_ms >= created_ms + SETTLE_MS {
+                if request.objects != Selection::default()
+                    || started_ms >= created_ms + STALE_POOL_WINDOW_MS
+                {
                     self.proposer
                         .propose(None, Command::AdvanceMove(*number, None))
                         .await?;
@@ -267,14 +271,14 @@ impl Mover {
 
     /// Expires or moves the due objects from `cursor` to the end of the bucket. Adds the time spent
     /// scanning to `scanning`.
-    async fn pass(
+    async fn process_due_objects(
         &self,
         task: &TaskKey,
-        work: &Work,
+        work: &MoverAssignment,
         cursor: &mut Cursor,
         scanning: &mut Duration,
     ) -> Result<PassOutcome, RpcError> {
-        let job = if let Work::Job { number, .. } = work {
+        let job = if let MoverAssignment::Job { number, .. } = work {
             Some(*number)
         } else {
             None
@@ -286,7 +290,7 @@ impl Mover {
         loop {
             let started = Instant::now();
             let page = self
-                .scan(task.clone(), work.clone(), cursor.clone())
+                .scan_due_objects(task.clone(), work.clone(), cursor.clone())
                 .await?;
             *scanning += started.elapsed();
             savings.merge(&page.savings);
@@ -303,7 +307,7 @@ impl Mover {
                          `wmall mirror --forget {}`",
                         task.bucket
                     );
-                    self.reports.stall(task, reason);
+                    self.reports.record_stall(task, reason);
                     pass = PassOutcome::Failed;
                 }
 
@@ -323,14 +327,14 @@ impl Mover {
             let moving = Vec::from_iter(
                 page.moves
                     .iter()
-                    .map(|(file, due)| self.reencoder.run(*file, due, purpose, &pace)),
+                    .map(|(file, due)| self.reencoder.move_file(*file, due, purpose, &pace)),
             );
-            let mut moving = stream::iter(moving).buffer_unordered(MAX_CONCURRENT);
+            let mut moving = stream::iter(moving).buffer_unordered(MAX_CONCURRENT_MOVES);
             while let Some(moved) = moving.next().await {
                 if let Err(why) = &moved
                     && pass != PassOutcome::Failed
                 {
-                    self.reports.stall(task, why.clone());
+                    self.reports.record_stall(task, why.clone());
                 }
                 pass = pass.max(if moved.is_ok() {
                     PassOutcome::Moved
@@ -354,16 +358,23 @@ impl Mover {
         Ok(pass)
     }
 
-    async fn scan(&self, task: TaskKey, work: Work, cursor: Cursor) -> Result<DuePage, RpcError> {
+    async fn scan_due_objects(
+        &self,
+        task: TaskKey,
+        work: MoverAssignment,
+        cursor: Cursor,
+    ) -> Result<DuePage, RpcError> {
         let state = self.state.clone();
         let now_ms = self.clock.now_ms();
         let scanning = wmall_tasks::blocking(move || match work {
-            Work::Job {
+            MoverAssignment::Job {
                 request,
                 created_ms,
                 ..
             } => state.due_by_request(&request, created_ms, &cursor),
-            Work::Rules(_) => state.due_by_rules(&task.bucket, task.kind, now_ms, &cursor),
+            MoverAssignment::Rules(_) => {
+                state.due_by_rules(&task.bucket, task.kind, now_ms, &cursor)
+            }
         });
         scanning
             .await

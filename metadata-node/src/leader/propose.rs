@@ -1,9 +1,9 @@
 //! Group commit for the Raft log: commands that arrive while an entry is in flight share the next entry.
 //!
-//! One task drains a queue that [`COMMANDS`] and [`BYTES`] limit, both per principal and in total. A full
+//! One task drains a queue that [`QUEUED_COMMAND_LIMITS`] and [`QUEUED_BYTE_LIMITS`] limit, both per principal and in total. A full
 //! queue returns `busy`. Part of the capacity is reserved for operators and nodes, so that a user who fills
 //! the rest can still be revoked. A command is dropped if its caller gives up while it is queued. Up to
-//! [`IN_FLIGHT`] entries are in flight concurrently.
+//! [`MAX_ENTRIES_IN_FLIGHT`] entries are in flight concurrently.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ use crate::types::Raft;
 const MIB: u64 = 1 << 20;
 
 /// Limits on the number of queued commands.
-const COMMANDS: Bounds = Bounds {
+const QUEUED_COMMAND_LIMITS: Bounds = Bounds {
     room: 3584,
     most: 1536,
     kept: 1024,
@@ -36,7 +36,7 @@ const COMMANDS: Bounds = Bounds {
     reserve: 512,
 };
 /// Limits on the total size of queued commands, in bytes.
-const BYTES: Bounds = Bounds {
+const QUEUED_BYTE_LIMITS: Bounds = Bounds {
     room: 48 * MIB,
     most: 24 * MIB,
     kept: 16 * MIB,
@@ -44,9 +44,9 @@ const BYTES: Bounds = Bounds {
     reserve: 16 * MIB,
 };
 /// Maximum number of commands in one Raft entry.
-const MAX_COMMANDS: usize = 256;
+const MAX_COMMANDS_PER_ENTRY: usize = 256;
 /// Size in bytes at which no further commands are added to an entry.
-const MAX_BYTES: usize = 1 << 20;
+const TARGET_ENTRY_BYTES: usize = 1 << 20;
 /// Maximum size of one command, in bytes. An entry must fit in one message even when such a command is added
 /// to an almost full batch.
 const MAX_COMMAND_BYTES: usize = 4 << 20;
@@ -54,10 +54,10 @@ const MAX_COMMAND_BYTES: usize = 4 << 20;
 /// and a decoded value is at most a few times larger than its encoding, so smaller entries always decode.
 const TEST_DECODE_ABOVE: usize = 512 << 10;
 /// Maximum number of Raft entries in flight.
-const IN_FLIGHT: usize = 3;
+const MAX_ENTRIES_IN_FLIGHT: usize = 3;
 /// How long a command waits while replication makes no progress. Its outcome is then unknown, and the caller retries
 /// with the same request id.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const REPLICATION_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct QueuedCommand {
     envelope: Envelope,
@@ -89,11 +89,12 @@ impl Proposer {
         state: Arc<State>,
         replication: Progress,
     ) -> Self {
-        let (queue, waiting) = mpsc::channel((COMMANDS.room + COMMANDS.reserve) as usize);
+        let (queue, waiting) =
+            mpsc::channel((QUEUED_COMMAND_LIMITS.room + QUEUED_COMMAND_LIMITS.reserve) as usize);
         wmall_tasks::spawn(run(raft, clock, waiting));
 
-        let commands = Room::new(COMMANDS);
-        let bytes = Room::new(BYTES);
+        let commands = Room::new(QUEUED_COMMAND_LIMITS);
+        let bytes = Room::new(QUEUED_BYTE_LIMITS);
         let own = Arc::new(Actor {
             role: Role::Metadata,
             name,
@@ -115,7 +116,7 @@ impl Proposer {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Response, RpcError> {
-        self.queue(
+        self.enqueue_traced(
             self.own.clone(),
             Envelope {
                 request,
@@ -133,7 +134,7 @@ impl Proposer {
         by: Actor,
         command: Command,
     ) -> Result<Response, RpcError> {
-        self.queue(
+        self.enqueue_traced(
             Arc::new(by),
             Envelope {
                 request,
@@ -151,7 +152,7 @@ impl Proposer {
         by: Actor,
         command: Command,
     ) -> Result<Response, RpcError> {
-        self.queue(
+        self.enqueue_traced(
             Arc::new(by.clone()),
             Envelope {
                 request,
@@ -163,7 +164,7 @@ impl Proposer {
     }
 
     /// Returns the name, current use and capacity of both queue limits: commands and bytes.
-    pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 2] {
+    pub(crate) fn queue_usage(&self) -> [(&'static str, u64, u64); 2] {
         let (commands, most_commands) = self.commands.filled();
         let (bytes, most_bytes) = self.bytes.filled();
         [
@@ -201,7 +202,11 @@ impl Proposer {
         Ok([command, bytes])
     }
 
-    async fn queue(&self, holder: Holder, envelope: Envelope) -> Result<Response, RpcError> {
+    async fn enqueue_traced(
+        &self,
+        holder: Holder,
+        envelope: Envelope,
+    ) -> Result<Response, RpcError> {
         self.enqueue_and_wait(holder, envelope)
             .instrument(wmall_traces::step("agree on it and sync"))
             .await
@@ -221,7 +226,7 @@ impl Proposer {
             .as_ref()
             .is_some_and(|request| self.state.has_answer(request));
         if envelope.command.grows() && !answered {
-            self.volumes.check()?;
+            self.volumes.check_space_for_growth()?;
         }
 
         let bytes = codec::encode(&envelope).len();
@@ -251,7 +256,7 @@ impl Proposer {
 
         match self
             .replication
-            .timeout(TIMEOUT, self.replication.share(answer))
+            .timeout(REPLICATION_STALL_TIMEOUT, self.replication.share(answer))
             .await
         {
             Ok(Ok(answer)) => answer,
@@ -270,7 +275,7 @@ impl Proposer {
 
 /// Batches queued commands into Raft entries, and sends each command's response to its caller.
 async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<QueuedCommand>) {
-    let permits = Arc::new(Semaphore::new(IN_FLIGHT));
+    let permits = Arc::new(Semaphore::new(MAX_ENTRIES_IN_FLIGHT));
     while let Some(first) = commands.recv().await {
         // Wait for an in-flight slot first, so that the batch can grow while earlier entries are written.
         let Ok(permit) = permits.clone().acquire_owned().await else {
@@ -282,7 +287,7 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
 
         let mut bytes = first.bytes;
         let mut batch = vec![first];
-        while batch.len() < MAX_COMMANDS && bytes < MAX_BYTES {
+        while batch.len() < MAX_COMMANDS_PER_ENTRY && bytes < TARGET_ENTRY_BYTES {
             let Ok(next) = commands.try_recv() else { break };
             if next.reply.is_closed() {
                 continue;
@@ -293,7 +298,7 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
 
         let (mut envelopes, replies): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|w| (w.envelope, w.reply)).unzip();
-        let wall_clock = clock.wall_ms().map(|ms| Envelope {
+        let wall_clock = clock.wall_ms_if_lagging().map(|ms| Envelope {
             request: None,
             by: None,
             command: Command::WallClock(ms),
@@ -302,7 +307,7 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         envelopes.splice(..0, wall_clock);
 
         let payload = Bytes::from(codec::encode(&Batch {
-            now_ms: clock.stamp(),
+            now_ms: clock.entry_timestamp_ms(),
             items: envelopes,
         }));
 
@@ -412,8 +417,8 @@ mod tests {
         let state = Arc::new(State::open(Box::new(store)).unwrap());
 
         for bytes in [1, MAX_COMMAND_BYTES] {
-            let commands = Room::new(COMMANDS);
-            let room = Room::new(BYTES);
+            let commands = Room::new(QUEUED_COMMAND_LIMITS);
+            let room = Room::new(QUEUED_BYTE_LIMITS);
             let proposer = Proposer {
                 replication: Progress::default(),
                 queue: queue.clone(),

@@ -3,7 +3,7 @@
 //! Heartbeats are outgoing calls, so a node with a wrong address, a firewall or a full connection table looks
 //! healthy although nothing can reach it.
 //!
-//! One task on the leader ([`NodeProber::run`]) probes every node that is up in each round, [`MAX_CONCURRENT`] at a time.
+//! One task on the leader ([`NodeProber::run`]) probes every node that is up in each round, [`MAX_CONCURRENT_PROBES`] at a time.
 //! A failed probe counts only if a heartbeat arrived after the probe began; a node that is stopping or
 //! starting is reported as unresponsive instead. Consecutive failures per node are kept in memory only, so a
 //! new leader starts without them.
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use wmall_proto::release::INSIGHT;
+use wmall_proto::release::USAGE_HISTORY_LEVEL;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::status::NodeState;
 use wmall_proto::topology::NodeInfo;
@@ -31,7 +31,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a heartbeat after a failed probe: two heartbeat intervals.
 const HEARTBEAT_WAIT: Duration = Duration::from_secs(2);
 /// Maximum number of concurrent probes.
-const MAX_CONCURRENT: usize = 16;
+const MAX_CONCURRENT_PROBES: usize = 16;
 
 /// The number of consecutive failed probes of each node, with the address that was probed.
 #[derive(Default)]
@@ -43,7 +43,7 @@ impl ProbeFailures {
     }
 
     /// Returns the number of consecutive failed probes of the node's current address.
-    pub(crate) fn of(&self, node: &NodeInfo) -> u64 {
+    pub(crate) fn consecutive_failures(&self, node: &NodeInfo) -> u64 {
         self.lock()
             .get(&node.name)
             .filter(|(at, _)| *at == node.address)
@@ -89,7 +89,7 @@ impl NodeProber {
     /// Runs probe rounds until aborted.
     pub(crate) async fn run(self) {
         let this = Arc::new(self);
-        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT));
+        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_PROBES));
         loop {
             tokio::time::sleep(this.every).await;
             if !crate::raft::is_leader(&this.raft) {
@@ -147,7 +147,7 @@ impl NodeProber {
         let target = Target::data(&node.name, &node.address);
         let begun = Instant::now();
         let request = match self.state.counters().1.feature_level {
-            INSIGHT.. => MetadataRequest::Activity,
+            USAGE_HISTORY_LEVEL.. => MetadataRequest::Activity,
             _ => MetadataRequest::GetTopology { known: u64::MAX },
         };
 
@@ -199,20 +199,29 @@ mod tests {
             maintenance_until_ms: None,
         };
         let failures = ProbeFailures::default();
-        assert_eq!(failures.of(&at(1)), 0);
+        assert_eq!(failures.consecutive_failures(&at(1)), 0);
 
         (0..3).for_each(|_| failures.record(&at(1), false));
-        assert_eq!((failures.of(&at(1)), failures.of(&at(2))), (3, 0));
+        assert_eq!(
+            (
+                failures.consecutive_failures(&at(1)),
+                failures.consecutive_failures(&at(2))
+            ),
+            (3, 0)
+        );
 
         failures.record(&at(2), false);
         assert_eq!(
-            (failures.of(&at(1)), failures.of(&at(2))),
+            (
+                failures.consecutive_failures(&at(1)),
+                failures.consecutive_failures(&at(2))
+            ),
             (0, 1),
             "another address is another way"
         );
 
         failures.record(&at(2), true);
-        assert_eq!(failures.of(&at(2)), 0);
+        assert_eq!(failures.consecutive_failures(&at(2)), 0);
     }
 
     #[test]

@@ -26,7 +26,7 @@ const MAX_QUEUED: usize = 8192;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The next round starts after this time, even if the previous one is still in flight.
-const OVERLAP_AFTER: Duration = Duration::from_millis(20);
+const MAX_WAIT_FOR_PREVIOUS_ROUND: Duration = Duration::from_millis(20);
 
 type WaitingReader = oneshot::Sender<Result<(), RpcError>>;
 
@@ -34,17 +34,17 @@ type WaitingReader = oneshot::Sender<Result<(), RpcError>>;
 /// after the call has begun, so the vote confirms the leadership just as a heartbeat response
 /// would.
 #[derive(Clone, Copy)]
-pub(crate) struct Witness {
+pub(crate) struct ForwarderVote {
     pub(crate) member: u64,
     /// The term and the leader's id.
     pub(crate) vote: (u64, u64),
 }
 
 tokio::task_local! {
-    static WITNESS: Witness;
+    static WITNESS: ForwarderVote;
 }
 
-impl Witness {
+impl ForwarderVote {
     /// Runs the handler of a forwarded call, and makes the forwarding follower's vote available to
     /// `ReadIndex::wait` inside it.
     pub(crate) fn scope<F: Future>(self, handling: F) -> impl Future<Output = F::Output> {
@@ -71,7 +71,10 @@ impl ReadIndex {
     pub async fn wait(&self) -> Result<(), RpcError> {
         let _frame = Frame::enter("waiting for the read index");
         if let Ok(witness) = WITNESS.try_with(Clone::clone)
-            && Box::pin(within_timeout(confirm_by_witness(&self.raft, witness))).await?
+            && Box::pin(within_timeout(confirm_by_forwarder_vote(
+                &self.raft, witness,
+            )))
+            .await?
         {
             return Ok(());
         }
@@ -79,7 +82,7 @@ impl ReadIndex {
         let (sender, receiver) = oneshot::channel();
         let full = |_| RpcError::new(ErrorCode::Busy, "the metadata leader's read queue is full");
         self.queue.try_send(sender).map_err(full)?;
-        receiver.await.map_err(stopped)?
+        receiver.await.map_err(shutting_down_error)?
     }
 }
 
@@ -101,7 +104,7 @@ impl Leadership {
         });
         reading
             .await
-            .map_err(stopped)?
+            .map_err(shutting_down_error)?
             .ok_or_else(|| not_leader(crate::raft::leader(raft).as_ref()))
     }
 
@@ -122,14 +125,14 @@ impl Leadership {
             .wait_for(|metrics| metrics.last_applied.is_some_and(is_enough))
             .await
             .map(drop)
-            .map_err(stopped)
+            .map_err(shutting_down_error)
     }
 }
 
 /// Confirms leadership without heartbeats, from the vote of the follower that forwarded the call.
 /// Returns `false` if that vote differs from the leader's, or if the leader and that follower are
 /// not a majority.
-async fn confirm_by_witness(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
+async fn confirm_by_forwarder_vote(raft: &Raft, witness: ForwarderVote) -> Result<bool, RpcError> {
     let leadership = Leadership::of(raft).await?;
     let leader = leadership.vote.leader_id;
     if witness.vote != (leader.term, leader.node_id)
@@ -197,7 +200,7 @@ async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<WaitingR
             }
         });
 
-        let _ = tokio::time::timeout(OVERLAP_AFTER, round).await;
+        let _ = tokio::time::timeout(MAX_WAIT_FOR_PREVIOUS_ROUND, round).await;
     }
 }
 
@@ -215,7 +218,7 @@ fn no_quorum() -> RpcError {
     .hint("check that a majority of the metadata nodes is up: `wmall status`")
 }
 
-fn stopped(why: impl std::fmt::Display) -> RpcError {
+fn shutting_down_error(why: impl std::fmt::Display) -> RpcError {
     RpcError::new(
         ErrorCode::ShuttingDown,
         format!("this metadata node is stopping: {why}"),

@@ -14,15 +14,15 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::rpc::Ack;
 use wmall_state::{DueMove, State};
 
-use super::headroom::Headroom;
+use super::headroom::MoveSpaceReserver;
 use super::liveness::Liveness;
 
 /// The most bytes that one moving file counts towards the `WINDOW_BYTES` limit. A larger file is
 /// streamed, so only about this many of its bytes are in flight at once.
-const LARGE_BYTES: u32 = 32 << 20;
+const MAX_WINDOW_BYTES_PER_FILE: u32 = 32 << 20;
 /// Maximum bytes of files that move concurrently. All jobs share one such window, and all lifecycle
 /// rules another.
-const WINDOW_BYTES: usize = 3 * LARGE_BYTES as usize;
+const WINDOW_BYTES: usize = 3 * MAX_WINDOW_BYTES_PER_FILE as usize;
 /// A client is replaced after this long, so that it has the member's current certificate.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 
@@ -40,17 +40,17 @@ impl Default for MoveRateLimiter {
     fn default() -> Self {
         Self {
             until: Mutex::default(),
-            share: Semaphore::new(LARGE_BYTES as usize),
+            share: Semaphore::new(MAX_WINDOW_BYTES_PER_FILE as usize),
         }
     }
 }
 
 impl MoveRateLimiter {
     async fn admit(&self, bytes: usize, per_second: u64) {
-        const CREDIT: Duration = Duration::from_millis(200);
+        const BURST_ALLOWANCE: Duration = Duration::from_millis(200);
         let mut until = self.until.lock().await;
         let now = Instant::now();
-        let next = until.map_or(now, |until| until.max(now - CREDIT))
+        let next = until.map_or(now, |until| until.max(now - BURST_ALLOWANCE))
             + Duration::from_secs_f64(bytes as f64 / per_second as f64);
         *until = Some(next);
         drop(until);
@@ -63,7 +63,7 @@ pub(crate) struct Reencoder {
     pub(super) state: Arc<State>,
     identity_dir: PathBuf,
     pub(super) liveness: Arc<Liveness>,
-    headroom: Headroom,
+    headroom: MoveSpaceReserver,
     upload_grace_ms: u64,
     job_window: Semaphore,
     rule_window: Semaphore,
@@ -84,7 +84,7 @@ impl Reencoder {
             upload_grace_ms,
             job_window: Semaphore::new(WINDOW_BYTES),
             rule_window: Semaphore::new(WINDOW_BYTES),
-            headroom: Headroom::default(),
+            headroom: MoveSpaceReserver::default(),
             client: Mutex::default(),
         }
     }
@@ -107,7 +107,7 @@ impl Reencoder {
     }
 
     /// Rejects a move that cannot finish now, before it takes any space.
-    fn check(&self, due: &DueMove) -> Result<(), String> {
+    fn check_move_can_finish(&self, due: &DueMove) -> Result<(), String> {
         if due
             .to
             .bytes_per_second
@@ -142,14 +142,17 @@ impl Reencoder {
     }
 
     /// Moves a file. The error is a message for the operator.
-    pub(super) async fn run(
+    pub(super) async fn move_file(
         &self,
         file: FileId,
         due: &DueMove,
         purpose: Purpose,
         pace: &MoveRateLimiter,
     ) -> Result<(), String> {
-        let bytes = due.plan.bytes.clamp(256 << 10, LARGE_BYTES.into()) as u32;
+        let bytes = due
+            .plan
+            .bytes
+            .clamp(256 << 10, MAX_WINDOW_BYTES_PER_FILE.into()) as u32;
         let _share = pace
             .share
             .acquire_many(due.to.bytes_per_second.map_or(0, |_| bytes))
@@ -161,7 +164,7 @@ impl Reencoder {
         };
         let _room = window.acquire_many(bytes).await;
 
-        self.check(due)?;
+        self.check_move_can_finish(due)?;
         let _space = self
             .headroom
             .reserve(&self.state, &self.liveness, &due.plan)

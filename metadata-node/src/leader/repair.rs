@@ -23,15 +23,15 @@ use wmall_state::command::{Command, Operate, SlotMove};
 use wmall_state::{PendingMoveEvents, State, clean_groups, slots_and_sources};
 use wmall_traces::Frame;
 
-use super::{ClusterClock, Liveness, Proposer, Space};
+use super::{ClusterClock, ClusterSpace, Liveness, Proposer};
 use crate::types::Raft;
 
 /// Normal interval between planning rounds.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum interval between rounds while moves are making progress. The interval is also `BUSY_FACTOR` times
+/// Minimum interval between rounds while moves are making progress. The interval is also `PAUSE_TO_ROUND_DURATION_RATIO` times
 /// the duration of the last round, up to `ROUND_INTERVAL`, because part of each round blocks commits.
 const BUSY_ROUND_INTERVAL: Duration = Duration::from_millis(250);
-const BUSY_FACTOR: u32 = 10;
+const PAUSE_TO_ROUND_DURATION_RATIO: u32 = 10;
 
 /// Settings for repair planning, which an operator can change at runtime.
 #[derive(Debug, Clone, Copy)]
@@ -98,7 +98,7 @@ impl Repairer {
     }
 
     /// Returns the cluster's capacity level as of the last round.
-    pub(crate) fn level(&self) -> CapacityLevel {
+    pub(crate) fn capacity_level(&self) -> CapacityLevel {
         self.memory().level.unwrap_or(CapacityLevel::Safe)
     }
 
@@ -117,7 +117,7 @@ impl Repairer {
                 *self.memory() = RepairMemory::default();
             } else {
                 match self
-                    .round(&proposer)
+                    .run_planning_round(&proposer)
                     .instrument(wmall_traces::task("repair", None, None))
                     .await
                 {
@@ -130,14 +130,15 @@ impl Repairer {
                 }
             }
 
-            let soon = (begun.elapsed() * BUSY_FACTOR).clamp(BUSY_ROUND_INTERVAL, ROUND_INTERVAL);
+            let soon = (begun.elapsed() * PAUSE_TO_ROUND_DURATION_RATIO)
+                .clamp(BUSY_ROUND_INTERVAL, ROUND_INTERVAL);
             tokio::time::sleep(if is_busy { soon } else { ROUND_INTERVAL }).await;
         }
     }
 
     /// Runs one planning round. Returns `true` if the next should follow soon: moves were proposed, or slots
     /// are waiting and the cluster map has changed since the last round.
-    async fn round(&self, proposer: &Proposer) -> Result<bool, RpcError> {
+    async fn run_planning_round(&self, proposer: &Proposer) -> Result<bool, RpcError> {
         let _frame = Frame::enter("round");
         let this = self.clone();
         let planning = move || {
@@ -147,7 +148,9 @@ impl Repairer {
             let plan = plan_repairs(&snapshot, &rules.policy, &rules.budget);
 
             let counters = this.state.counters().1;
-            let report = Space::now(&topology, &counters, &this.liveness, Instant::now()).report();
+            let report =
+                ClusterSpace::capture(&topology, &counters, &this.liveness, Instant::now())
+                    .report();
             this.record_level(&report);
 
             let halted = plan
@@ -196,7 +199,9 @@ impl Repairer {
         }
 
         self.end_jobs(&topology, proposer).await?;
-        let settled = self.liveness.is_settled(&topology, Instant::now());
+        let settled = self
+            .liveness
+            .knows_state_of_all_nodes(&topology, Instant::now());
         if settled {
             self.record_usage(proposer).await?;
         }
@@ -287,11 +292,15 @@ impl Repairer {
 
         // Propose the history record before the usage sample. Readers reload the history when they
         // see a new sample, and must then find the record.
-        if counters.feature_level >= wmall_proto::release::INSIGHT {
-            let report = Space::now(&topology, &counters, &self.liveness, Instant::now()).report();
+        if counters.feature_level >= wmall_proto::release::USAGE_HISTORY_LEVEL {
+            let report =
+                ClusterSpace::capture(&topology, &counters, &self.liveness, Instant::now())
+                    .report();
             let state = self.state.clone();
-            let record =
-                wmall_tasks::blocking(move || super::history::record(&state, &report, now)).await;
+            let record = wmall_tasks::blocking(move || {
+                super::history::build_usage_record(&state, &report, now)
+            })
+            .await;
             let record = record
                 .map_err(RpcError::internal)?
                 .map_err(RpcError::internal)?;

@@ -16,18 +16,18 @@ const MAX_NEW_NODES: u64 = 1_000;
 
 /// The space on each disk and the amount of data in each pool.
 #[derive(Debug, Clone)]
-pub(crate) struct Space {
+pub(crate) struct ClusterSpace {
     pub(crate) disks: Vec<DiskSpace>,
     pub(crate) pools: Vec<PoolNeed>,
 }
 
-impl Space {
+impl ClusterSpace {
     /// Captures the current capacity and usage.
     ///
     /// A disk counts until it is recorded as down, so capacity does not drop when a node restarts or has yet
     /// to contact a new leader. Once pools exist, a disk without slots does not count, whatever capacity it
     /// reports.
-    pub(crate) fn now(
+    pub(crate) fn capture(
         topology: &Topology,
         counters: &Counters,
         liveness: &Liveness,
@@ -75,7 +75,7 @@ impl Space {
 
     /// Applies a hypothetical hardware change. Added disks are empty and are assumed to take their share of
     /// the data.
-    pub(crate) fn changed(mut self, plan: &CapacityPlan) -> Result<Self, RpcError> {
+    pub(crate) fn with_hardware_plan(mut self, plan: &CapacityPlan) -> Result<Self, RpcError> {
         for node in &plan.remove {
             let before = self.disks.len();
             self.disks.retain(|disk| disk.node != *node);
@@ -219,7 +219,7 @@ mod tests {
         let map = map();
         let now = Instant::now();
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
-        let space = Space::now(&map, &Counters::default(), &liveness, now);
+        let space = ClusterSpace::capture(&map, &Counters::default(), &liveness, now);
         let node = space.disks[0].node.clone();
         let new = |count| NewNodes {
             count,
@@ -231,17 +231,20 @@ mod tests {
             remove,
         };
 
-        let changed = space.clone().changed(&plan(2, vec![node.clone()])).unwrap();
+        let changed = space
+            .clone()
+            .with_hardware_plan(&plan(2, vec![node.clone()]))
+            .unwrap();
         assert_eq!(changed.disks.len(), space.disks.len() + 1);
         assert!(changed.disks.iter().all(|disk| disk.node != node));
 
         assert!(
             space
                 .clone()
-                .changed(&plan(1, vec!["gone".parse().unwrap()]))
+                .with_hardware_plan(&plan(1, vec!["gone".parse().unwrap()]))
                 .is_err()
         );
-        assert!(space.changed(&plan(1001, vec![])).is_err());
+        assert!(space.with_hardware_plan(&plan(1001, vec![])).is_err());
     }
 
     #[test]
@@ -252,7 +255,7 @@ mod tests {
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
         liveness.set_leading(true, now);
         let rooms = |map: &Topology| {
-            let space = Space::now(map, &counters, &liveness, now);
+            let space = ClusterSpace::capture(map, &counters, &liveness, now);
             space
                 .disks
                 .iter()
@@ -279,7 +282,9 @@ mod tests {
         }
         assert_eq!(rooms(&map), [(300, true), (1000, true), (1, false)]);
         assert_eq!(
-            Space::now(&map, &counters, &liveness, now).report().level,
+            ClusterSpace::capture(&map, &counters, &liveness, now)
+                .report()
+                .level,
             CapacityLevel::Safe
         );
     }

@@ -96,7 +96,7 @@ impl Volumes {
     }
 
     /// Returns each voter's name and its recent report, if any.
-    fn voters(&self) -> Vec<(String, Option<MemberVolumes>)> {
+    fn voter_reports(&self) -> Vec<(String, Option<MemberVolumes>)> {
         let Some(raft) = self.raft.get() else {
             return Vec::new();
         };
@@ -132,11 +132,11 @@ impl Volumes {
     /// this member is not the leader.
     pub(crate) fn full_reason(&self) -> Option<String> {
         self.raft.get().filter(|raft| is_leader(raft))?;
-        rejection_reason(&self.voters())
+        rejection_reason(&self.voter_reports())
     }
 
     /// Fails with `ClusterFull` if commands that grow the metadata are being rejected.
-    pub(crate) fn check(&self) -> Result<(), RpcError> {
+    pub(crate) fn check_space_for_growth(&self) -> Result<(), RpcError> {
         self.full_reason().map_or(Ok(()), |reason| {
             Err(RpcError::new(ErrorCode::ClusterFull, reason)
                 .hint("delete some data, or free up space on that volume; see `wmall health`"))
@@ -144,9 +144,9 @@ impl Volumes {
     }
 
     /// Returns all known volumes of the voters, for the cluster status.
-    pub(crate) fn all(&self) -> Vec<VolumeStatus> {
+    pub(crate) fn volume_statuses(&self) -> Vec<VolumeStatus> {
         let mut all = Vec::new();
-        for (member, report) in self.voters() {
+        for (member, report) in self.voter_reports() {
             let report = report.unwrap_or_default();
             for (holds, room) in [
                 (VolumeUse::Metadata, report.data),
@@ -171,7 +171,7 @@ mod tests {
 
     /// Runs `rejection_reason` for members with the given free MiB, of which 256 are required. `None` is a member
     /// without a report.
-    fn verdict(free: &[Option<u64>]) -> Option<String> {
+    fn rejection_for_free_mib(free: &[Option<u64>]) -> Option<String> {
         let report = |mib: u64| MemberVolumes {
             data: Some(VolumeRoom {
                 free_bytes: mib << 20,
@@ -189,34 +189,39 @@ mod tests {
 
     #[test]
     fn growth_is_refused_when_a_quorum_would_be_at_risk() {
-        assert_eq!(verdict(&[Some(256), Some(9999), Some(300)]), None);
         assert_eq!(
-            verdict(&[Some(9999), Some(40), Some(9999)]),
+            rejection_for_free_mib(&[Some(256), Some(9999), Some(300)]),
+            None
+        );
+        assert_eq!(
+            rejection_for_free_mib(&[Some(9999), Some(40), Some(9999)]),
             None,
             "one of three"
         );
-        let why = verdict(&[Some(9999), Some(40), Some(255)]).unwrap();
+        let why = rejection_for_free_mib(&[Some(9999), Some(40), Some(255)]).unwrap();
         assert_eq!(
             why,
             "the metadata volume of meta-2 has 40 MiB free, below the required 256 MiB; \
              the metadata volume of meta-3 has 255 MiB free, below the required 256 MiB"
         );
         assert!(
-            verdict(&[Some(9999), Some(40), None]).is_some(),
+            rejection_for_free_mib(&[Some(9999), Some(40), None]).is_some(),
             "one is down: the low one is needed"
         );
         assert_eq!(
-            verdict(&[Some(9999), None, None]),
+            rejection_for_free_mib(&[Some(9999), None, None]),
             None,
             "silence alone is no lack of room"
         );
-        assert!(verdict(&[Some(40)]).is_some());
+        assert!(rejection_for_free_mib(&[Some(40)]).is_some());
         assert_eq!(
-            verdict(&[Some(40), Some(40), Some(999), Some(999), Some(999)]),
+            rejection_for_free_mib(&[Some(40), Some(40), Some(999), Some(999), Some(999)]),
             None
         );
-        assert!(verdict(&[Some(40), Some(40), Some(40), Some(999), Some(999)]).is_some());
-        assert_eq!(verdict(&[]), None);
+        assert!(
+            rejection_for_free_mib(&[Some(40), Some(40), Some(40), Some(999), Some(999)]).is_some()
+        );
+        assert_eq!(rejection_for_free_mib(&[]), None);
     }
 
     #[test]

@@ -12,7 +12,10 @@ use wmall_proto::{DiskId, PgRow};
 /// Returns the pools that would reject some puts if only the `writable` disks accepted writes. A
 /// placement group rejects puts when those disks cannot supply the receipts for a write quorum
 /// (`proto/src/durability.rs`).
-pub(crate) fn refusing_pools(topology: &Topology, writable: &HashSet<DiskId>) -> Vec<RefusingPool> {
+pub(crate) fn pools_without_write_quorum(
+    topology: &Topology,
+    writable: &HashSet<DiskId>,
+) -> Vec<RefusingPool> {
     let takes_writes = |disk: &DiskId| writable.contains(disk);
     let of_pool = |table: &PoolTable| {
         let rule = (table.pool.scheme, Ack::Quorum);
@@ -37,9 +40,12 @@ pub(crate) fn refusing_pools(topology: &Topology, writable: &HashSet<DiskId>) ->
     topology.pools.values().filter_map(of_pool).collect()
 }
 
-/// Returns the number of placement groups that [`refusing_pools`] finds, over all pools.
-pub(crate) fn refusing_groups(topology: &Topology, writable: &HashSet<DiskId>) -> u64 {
-    refusing_pools(topology, writable)
+/// Returns the number of placement groups that [`pools_without_write_quorum`] finds, over all pools.
+pub(crate) fn count_groups_without_write_quorum(
+    topology: &Topology,
+    writable: &HashSet<DiskId>,
+) -> u64 {
+    pools_without_write_quorum(topology, writable)
         .iter()
         .map(|pool| pool.refusing)
         .sum()
@@ -101,38 +107,43 @@ mod tests {
         topology
     }
 
-    fn refusing(topology: &Topology, without: &[u32]) -> u64 {
+    fn count_unwritable_groups(topology: &Topology, without: &[u32]) -> u64 {
         let takes = (1..=6)
             .filter(|d| !without.contains(d))
             .map(DiskId)
             .collect();
-        refusing_pools(topology, &takes).first().map_or(0, |pool| {
-            assert_eq!((pool.pool.as_str(), pool.groups), ("p", 4));
-            pool.refusing
-        })
+        pools_without_write_quorum(topology, &takes)
+            .first()
+            .map_or(0, |pool| {
+                assert_eq!((pool.pool.as_str(), pool.groups), ("p", 4));
+                pool.refusing
+            })
     }
 
     #[test]
     fn groups_without_a_quorum_reject_writes() {
         // Disks 1 and 2 are in one zone, 3 and 4 in another.
         let copies = topology("3x", &[&[1, 3, 5], &[2, 4, 6], &[1, 2, 3], &[3, 5, 6]]);
-        assert_eq!(refusing(&copies, &[]), 0);
-        assert_eq!(refusing(&copies, &[1]), 0);
+        assert_eq!(count_unwritable_groups(&copies, &[]), 0);
+        assert_eq!(count_unwritable_groups(&copies, &[1]), 0);
         assert_eq!(
-            refusing(&copies, &[3]),
+            count_unwritable_groups(&copies, &[3]),
             2,
             "two that are left in one zone are no quorum"
         );
-        assert_eq!(refusing(&copies, &[1, 3]), 3);
-        assert_eq!(refusing(&copies, &[1, 2, 3, 4, 5, 6]), 4);
+        assert_eq!(count_unwritable_groups(&copies, &[1, 3]), 3);
+        assert_eq!(count_unwritable_groups(&copies, &[1, 2, 3, 4, 5, 6]), 4);
 
         let single = topology("1x", &[&[1], &[1], &[2], &[3]]);
-        assert_eq!(refusing(&single, &[1]), 2);
+        assert_eq!(count_unwritable_groups(&single, &[1]), 2);
 
         let all: &[u32] = &[1, 2, 3, 4, 5, 6];
         let shards = topology("rs:4+2", &[all; 4]);
         assert_eq!(
-            (refusing(&shards, &[1]), refusing(&shards, &[1, 2])),
+            (
+                count_unwritable_groups(&shards, &[1]),
+                count_unwritable_groups(&shards, &[1, 2])
+            ),
             (0, 4),
             "five of six"
         );

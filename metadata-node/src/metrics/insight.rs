@@ -24,7 +24,7 @@ fn set_gauge(gauges: &GaugeVec, labels: &[&str], value: f64) {
     gauges.with_label_values(labels).set(value);
 }
 
-fn seconds(ms: Option<u64>) -> f64 {
+fn seconds_or_infinity(ms: Option<u64>) -> f64 {
     ms.map_or(f64::INFINITY, |ms| ms as f64 / 1e3)
 }
 
@@ -94,7 +94,7 @@ impl InsightMetrics {
         set_gauge(
             &self.alarm,
             &labels,
-            seconds(fill.alarm_ms.map(|at_ms| at_ms.saturating_sub(now_ms))),
+            seconds_or_infinity(fill.alarm_ms.map(|at_ms| at_ms.saturating_sub(now_ms))),
         );
 
         let has_nodes = fill.ratio_ppm < wmall_proto::capacity::CapacityReport::NO_ROOM_PPM;
@@ -164,7 +164,7 @@ impl InsightMetrics {
         }
     }
 
-    fn update_work(&self, survey: &Survey) {
+    fn update_recovery_and_jobs(&self, survey: &Survey) {
         let times = match Recovery::of(survey) {
             Recovery::Complete => [Some(0); 2],
             Recovery::Waiting { starts_in_ms } => [Some(starts_in_ms), None],
@@ -172,7 +172,7 @@ impl InsightMetrics {
             Recovery::Blocked => [None; 2],
         };
         for (until, ms) in ["start", "full"].into_iter().zip(times) {
-            set_gauge(&self.recovery, &[until], seconds(ms));
+            set_gauge(&self.recovery, &[until], seconds_or_infinity(ms));
         }
 
         for one in &survey.work.endangered {
@@ -210,6 +210,6 @@ impl InsightMetrics {
         }
 
         self.update_usage(usage, survey.status.now_ms);
-        self.update_work(survey);
+        self.update_recovery_and_jobs(survey);
     }
 }

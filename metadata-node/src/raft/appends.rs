@@ -17,7 +17,7 @@ use super::remote::{AppendResult, RemoteMember, to_call_error};
 use crate::types::TypeConfig;
 
 /// How long an append may make no progress.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const APPEND_STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// For this long after a follower's last acknowledgement, its confirmed log position may be
 /// reported to openraft again without waiting for a new response.
 const ACK_VALID_FOR: Duration = Duration::from_secs(3);
@@ -61,7 +61,7 @@ impl AppendSender {
     }
 
     fn spawn(&self, request: Request) -> tokio::task::JoinHandle<AppendResult> {
-        let appending = self.remote.clone().append(request, TIMEOUT);
+        let appending = self.remote.clone().append(request, APPEND_STALL_TIMEOUT);
         let acknowledged = self.acknowledged.clone();
         wmall_tasks::spawn(async move {
             let response = appending.await;

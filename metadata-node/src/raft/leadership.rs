@@ -17,7 +17,7 @@ pub(crate) fn is_leader(raft: &Raft) -> bool {
 ///
 /// A partitioned leader never steps down by itself, although the others may have elected a new one, so it
 /// cannot speak for the cluster.
-pub(crate) fn leads_majority(raft: &Raft) -> bool {
+pub(crate) fn is_leader_with_quorum(raft: &Raft) -> bool {
     let since = raft.metrics().borrow().millis_since_quorum_ack;
     is_leader(raft) && since.is_some_and(|since| since < PARTITIONED_AFTER_MS)
 }

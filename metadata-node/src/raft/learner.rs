@@ -10,9 +10,9 @@ use crate::types::Raft;
 
 /// Maximum lag, in entries, at which a learner becomes a voter. After that, commits may have to
 /// wait for it.
-const MAX_LAG: u64 = 256;
+const MAX_PROMOTION_LAG_ENTRIES: u64 = 256;
 /// Adding a learner fails if its lag behind the leader reaches no new minimum for this long.
-const MAX_WITHOUT_GAIN: Duration = Duration::from_secs(600);
+const CATCH_UP_STALL_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A learner's smallest lag so far, and when it was reached.
@@ -24,7 +24,7 @@ impl SmallestLag {
     /// shrinking.
     fn is_caught_up(&mut self, lag: u64, now: Instant) -> Result<bool, RpcError> {
         self.0.take_if(|(least, _)| lag < *least);
-        if now - self.0.get_or_insert((lag, now)).1 > MAX_WITHOUT_GAIN {
+        if now - self.0.get_or_insert((lag, now)).1 > CATCH_UP_STALL_TIMEOUT {
             let reason = format!(
                 "the new member is {lag} entries behind, and is not faster than the writers"
             );
@@ -33,11 +33,11 @@ impl SmallestLag {
             ));
         }
 
-        Ok(lag <= MAX_LAG)
+        Ok(lag <= MAX_PROMOTION_LAG_ENTRIES)
     }
 }
 
-/// Waits until the learner `id` is within `MAX_LAG` entries of the leader.
+/// Waits until the learner `id` is within `MAX_PROMOTION_LAG_ENTRIES` entries of the leader.
 ///
 /// Also returns `Ok` if `id` is not a learner or this member is not the leader; the promotion
 /// handles those cases.
@@ -83,7 +83,7 @@ mod tests {
             let mut closest = SmallestLag::default();
             Vec::from_iter(lags.into_iter().zip(0..).map(|(lag, step)| {
                 closest
-                    .is_caught_up(lag, started + MAX_WITHOUT_GAIN * step)
+                    .is_caught_up(lag, started + CATCH_UP_STALL_TIMEOUT * step)
                     .ok()
             }))
         };

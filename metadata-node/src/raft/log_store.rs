@@ -30,7 +30,9 @@ use wmall_journal::{AppendError, Disk, Journal, Nonces, Options, RealDisk, Recor
 use wmall_runtime::TimedDisk;
 
 pub use self::index::LogStoreError;
-use self::index::{IndexedEntry, LogIndex, PURGE, TRUNCATE, VOTE};
+use self::index::{
+    IndexedEntry, LogIndex, PURGE_RECORD_KIND, TRUNCATE_RECORD_KIND, VOTE_RECORD_KIND,
+};
 use super::committed::CommitPositionFile;
 use super::size_policy::{LogMaintenance, LogPositions, LogSize};
 use super::wire::{Entry, decode_payload, encode_log_id, encode_payload};
@@ -42,7 +44,7 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 const QUEUE_BYTES: usize = 256 << 20;
 
 /// Maximum bytes of entries per message to a follower. A larger entry is sent on its own.
-const MESSAGE_BYTES: usize = 1 << 20;
+const MAX_APPEND_MESSAGE_BYTES: usize = 1 << 20;
 
 /// The Raft log. Clones share the same log.
 #[derive(Clone)]
@@ -99,7 +101,7 @@ impl LogStore {
         let reader = disk.clone();
         let journal = Journal::open(disk, options, |found| {
             // Votes are the only records whose payload is needed during replay.
-            let payload = (found.kind == VOTE)
+            let payload = (found.kind == VOTE_RECORD_KIND)
                 .then(|| found.read_payload(&*reader))
                 .transpose();
             index.replay(&found, payload.map_err(|e| e.to_string())?)
@@ -122,15 +124,18 @@ impl LogStore {
     }
 
     /// Makes every purge wait until a durable snapshot, as reported by `published`, covers it.
-    pub fn purge_behind(mut self, published: watch::Receiver<Option<u64>>) -> Self {
+    pub fn require_snapshot_before_purge(
+        mut self,
+        published: watch::Receiver<Option<u64>>,
+    ) -> Self {
         self.published = Some(published);
         self
     }
 
     /// Returns the index of the last entry, or of the last purged entry if the log is empty, or 0 if there
     /// never was one.
-    pub fn last(&self) -> u64 {
-        self.lock().last().unwrap_or(0)
+    pub fn last_index(&self) -> u64 {
+        self.lock().last_index().unwrap_or(0)
     }
 
     /// Decides from the entries' sizes whether to take a snapshot and how far to purge; see
@@ -156,7 +161,7 @@ impl LogStore {
     }
 
     /// Returns the last purged entry. A state machine that has not applied it cannot catch up from this log.
-    pub fn purged(&self) -> Option<LogId<u64>> {
+    pub fn last_purged_log_id(&self) -> Option<LogId<u64>> {
         self.lock().purged
     }
 
@@ -176,7 +181,7 @@ impl LogStore {
     fn vote_record(vote: &Vote<u64>) -> Record {
         let payload = super::wire::to_json(vote);
         Record {
-            kind: VOTE,
+            kind: VOTE_RECORD_KIND,
             payload: vec![payload.into()],
             ..Record::default()
         }
@@ -244,7 +249,7 @@ struct LogGap {
 /// No durable snapshot covers the entries to be purged.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot purge the Raft log up to entry {0}: no durable snapshot covers it")]
-struct UncoveredPurge(u64);
+struct PurgeWithoutSnapshot(u64);
 
 fn write_error(error: &(impl std::error::Error + 'static)) -> StorageError<u64> {
     StorageIOError::new(ErrorSubject::Logs, ErrorVerb::Write, AnyError::new(error)).into()
@@ -282,7 +287,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
         for located in index.entries.range(start..end).map(|(_, l)| l) {
             bytes += located.length as usize;
-            if !entries.is_empty() && bytes > MESSAGE_BYTES {
+            if !entries.is_empty() && bytes > MAX_APPEND_MESSAGE_BYTES {
                 break;
             }
             entries.push(self.read_entry(located).map_err(|e| read_error(&e))?);
@@ -369,7 +374,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 // Reject a gap in the log only if `published` is set. It is unset in openraft's
                 // storage test suite, which purges without snapshots and appends out of order.
                 let gap = |last: &u64| self.published.is_some() && log_id.index != last + 1;
-                if let Some(last) = index.last().filter(gap) {
+                if let Some(last) = index.last_index().filter(gap) {
                     return Err(write_error(&LogGap {
                         last,
                         next: log_id.index,
@@ -412,7 +417,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     }
                 }
 
-                index.evict();
+                index.evict_cached_payloads();
                 drop(index);
                 callback.log_io_completed(Ok(()));
             }
@@ -426,7 +431,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate(&mut self, log_id: LogId<u64>) -> Result<(), StorageError<u64>> {
         let meta = encode_log_id(&log_id).to_vec();
         self.write(Record {
-            kind: TRUNCATE,
+            kind: TRUNCATE_RECORD_KIND,
             meta,
             ..Record::default()
         })
@@ -445,12 +450,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             covered
                 .ok()
                 .and_then(|reached| *reached)
-                .ok_or_else(|| write_error(&UncoveredPurge(log_id.index)))?;
+                .ok_or_else(|| write_error(&PurgeWithoutSnapshot(log_id.index)))?;
         }
 
         let meta = encode_log_id(&log_id).to_vec();
         self.write(Record {
-            kind: PURGE,
+            kind: PURGE_RECORD_KIND,
             meta,
             ..Record::default()
         })

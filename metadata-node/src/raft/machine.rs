@@ -21,18 +21,18 @@ use super::wire::Entry;
 use crate::types::{Member, TypeConfig};
 
 /// Maximum number of entries applied in one atomic write batch.
-const APPLY_BATCH: usize = 64;
+const MAX_ENTRIES_PER_APPLY_BATCH: usize = 64;
 
 /// The state machine adapter for openraft. Clones share the state.
 #[derive(Clone)]
-pub struct Machine {
+pub struct StateMachineAdapter {
     state: Arc<State>,
     snapshots: Arc<SnapshotFolder>,
     /// Publishes each new version of the cluster map.
     map_version: watch::Sender<u64>,
 }
 
-impl Machine {
+impl StateMachineAdapter {
     /// Creates an adapter for `state`.
     pub fn new(state: Arc<State>, snapshots: Arc<SnapshotFolder>) -> Self {
         let map_version = watch::Sender::new(state.map_version());
@@ -73,12 +73,12 @@ fn apply_in_batches(
     let mut answers = Vec::with_capacity(entries.len());
     let mut entries = entries.into_iter().peekable();
     while entries.peek().is_some() {
-        answers.extend(state.apply(entries.by_ref().take(APPLY_BATCH).collect())?);
+        answers.extend(state.apply(entries.by_ref().take(MAX_ENTRIES_PER_APPLY_BATCH).collect())?);
     }
     Ok(answers)
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Machine {
+impl RaftSnapshotBuilder<TypeConfig> for StateMachineAdapter {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError<u64>> {
         let state = self.state.clone();
         let snapshots = self.snapshots.clone();
@@ -93,7 +93,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotBuilder = Self;
 
     async fn applied_state(
@@ -142,7 +142,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     async fn begin_receiving_snapshot(
         &mut self,
     ) -> Result<Box<tokio::fs::File>, StorageError<u64>> {
-        let path = self.snapshots.receiving();
+        let path = self.snapshots.incoming_snapshot_path();
         let create_file = || {
             File::options()
                 .read(true)
@@ -171,14 +171,14 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let snapshots = self.snapshots.clone();
         let folder = snapshots.clone();
         let installed = wmall_tasks::blocking(move || {
-            let path = snapshots.accept(&mut received)?;
+            let path = snapshots.publish_received_snapshot(&mut received)?;
             snapshots.restore(&path, &state)
         });
         let installed = with_ticks(installed, || folder.transfers.record_receiving()).await;
 
         // Fail the log purge that is waiting for this snapshot.
         if !matches!(installed, Ok(Ok(_))) {
-            folder.fail();
+            folder.signal_install_failure();
         }
 
         self.announce_map();
@@ -193,7 +193,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         &mut self,
     ) -> Result<Option<Snapshot<TypeConfig>>, StorageError<u64>> {
         let this = self.clone();
-        let current = wmall_tasks::blocking(move || this.snapshots.current(&this.state)).await;
+        let current =
+            wmall_tasks::blocking(move || this.snapshots.open_or_take_snapshot(&this.state)).await;
         let current = current.map_err(|_| storage_error(ErrorVerb::Read, &worker_thread_died()))?;
         let current = current.map_err(|e| storage_error(ErrorVerb::Read, &e))?;
         Ok(current.map(|(meta, file)| Snapshot {

@@ -18,11 +18,11 @@ mod snapshot_trigger;
 mod transfers;
 mod wire;
 
-pub(crate) use leadership::{is_leader, leader, leads_majority, matched_index};
+pub(crate) use leadership::{is_leader, is_leader_with_quorum, leader, matched_index};
 pub(crate) use learner::wait_for_learner;
 pub use log_store::{LogStore, LogStoreError};
-pub use machine::Machine;
-pub use network::{Network, answer};
+pub use machine::StateMachineAdapter;
+pub use network::{Network, handle_raft_message};
 pub use peers::NotAMember;
 pub(crate) use peers::{Peers, hello_all};
 pub(crate) use remote::RemoteMember;

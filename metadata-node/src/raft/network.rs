@@ -67,7 +67,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 impl Peer {
     /// Runs `work`, and meanwhile holds back purges of the entries after `index`, which this peer
     /// will need.
-    fn holding_log<F: Future>(&self, index: u64, work: F) -> impl Future<Output = F::Output> {
+    fn with_log_retained<F: Future>(&self, index: u64, work: F) -> impl Future<Output = F::Output> {
         let transfers = &self.snapshots.transfers;
         let member = self.remote.id;
         with_ticks(work, move || transfers.record_sending(member, index))
@@ -107,7 +107,10 @@ impl RaftNetwork<TypeConfig> for Peer {
                 .peers
                 .replication
                 .track(self.snapshots.with_progress(verifying));
-            self.is_sending_damaged |= self.holding_log(index, verifying).await.unwrap_or(true);
+            self.is_sending_damaged |= self
+                .with_log_retained(index, verifying)
+                .await
+                .unwrap_or(true);
         }
 
         if self.is_sending_damaged {
@@ -128,7 +131,7 @@ impl RaftNetwork<TypeConfig> for Peer {
             head: to_json(&(vote, meta, offset, done)),
             tail: data,
         });
-        let sending = self.holding_log(
+        let sending = self.with_log_retained(
             index,
             self.remote
                 .call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT),
@@ -155,7 +158,11 @@ impl RaftNetwork<TypeConfig> for Peer {
 
 /// Handles a Raft message from another member. The sender's and recipient's incarnations are checked before
 /// openraft sees the message.
-pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Response, RpcError> {
+pub async fn handle_raft_message(
+    raft: &Raft,
+    peers: &Peers,
+    call: RaftCall,
+) -> Result<Response, RpcError> {
     peers.check_call_incarnations(&call)?;
 
     let response = match &call.message {

@@ -170,7 +170,7 @@ impl Peers {
     }
 
     /// Waits until this data directory turns out not to be a valid member, and returns the reason.
-    pub(crate) async fn stopped(&self) -> NotAMember {
+    pub(crate) async fn wait_for_invalid_membership(&self) -> NotAMember {
         let mut stopped = self.stopped.subscribe();
         loop {
             if let Some(why) = stopped.borrow_and_update().clone() {
@@ -183,7 +183,7 @@ impl Peers {
     }
 
     /// Tells the node to shut down, and returns the error with which to reject the current call.
-    fn stop(&self, why: NotAMember) -> RpcError {
+    fn stop_as_invalid_member(&self, why: NotAMember) -> RpcError {
         tracing::error!(
             name: "this_metadata_node_is_no_member",
             %why,
@@ -216,7 +216,7 @@ impl Peers {
             incarnation: self.born.incarnation,
             to: Some(to.incarnation),
             acknowledged: if matches!(message, RaftRequest::Append(_)) {
-                self.replicated()
+                self.acknowledged_indices()
             } else {
                 Vec::new()
             },
@@ -226,7 +226,7 @@ impl Peers {
 
     /// Returns the index of the last entry that each member has acknowledged. Empty unless this member is the
     /// leader.
-    fn replicated(&self) -> Vec<(u64, u64)> {
+    fn acknowledged_indices(&self) -> Vec<(u64, u64)> {
         let Some(raft) = self.raft.get() else {
             return Vec::new();
         };
@@ -321,11 +321,11 @@ impl Peers {
         drop(known);
 
         match own {
-            Some(acknowledged) if acknowledged > self.log.last() => {
+            Some(acknowledged) if acknowledged > self.log.last_index() => {
                 let name = self.members().get(&call.from).map(|m| m.name.clone());
                 let by = name.unwrap_or_else(|| format!("member {}", call.from));
-                Err(self.stop(NotAMember::RolledBack {
-                    last: self.log.last(),
+                Err(self.stop_as_invalid_member(NotAMember::RolledBack {
+                    last: self.log.last_index(),
                     acknowledged,
                     by,
                 }))
@@ -376,7 +376,10 @@ impl Peers {
         }
 
         let leader = self.vote();
-        let replicated = self.replicated().into_iter().find(|(id, _)| *id == asking);
+        let replicated = self
+            .acknowledged_indices()
+            .into_iter()
+            .find(|(id, _)| *id == asking);
         let replicated = replicated.map(|(_, index)| Acknowledged { leader, index });
         let heard = self
             .acknowledged
@@ -402,8 +405,11 @@ impl Peers {
 
     /// Checks this member's incarnation and log against what the others know, before it joins Raft. Members
     /// that do not respond in time are assumed to be down.
-    pub(crate) async fn check_self(&self, others: &[(NodeName, Target)]) -> Result<(), NotAMember> {
-        let last = self.log.last();
+    pub(crate) async fn check_own_state_with_peers(
+        &self,
+        others: &[(NodeName, Target)],
+    ) -> Result<(), NotAMember> {
+        let last = self.log.last_index();
         let voted = self.vote();
         let is_local = others
             .iter()

@@ -11,7 +11,7 @@ use wmall_proto::{ErrorCode, RpcError, codec};
 
 use super::peers::Peers;
 use super::wire::{Envelope, WireEntry, from_json, malformed, to_json, to_wire};
-use crate::types::{Member, TypeConfig, target};
+use crate::types::{Member, TypeConfig, rpc_target};
 
 pub(crate) type AppendResult = Result<AppendEntriesResponse<u64>, CallError<Infallible>>;
 pub(crate) type CallError<E> = RPCError<u64, Member, RaftError<u64, E>>;
@@ -30,7 +30,7 @@ impl RemoteMember {
         !self
             .peers
             .endpoint()
-            .allowance(&target(&self.member))
+            .allowance(&rpc_target(&self.member))
             .is_zero()
     }
 
@@ -70,7 +70,7 @@ impl RemoteMember {
         E: std::error::Error + DeserializeOwned,
     {
         let no_name = || RpcError::internal("the member's name is invalid");
-        let target = target(&self.member)
+        let target = rpc_target(&self.member)
             .ok_or_else(no_name)
             .map_err(to_call_error)?;
         let call = MetadataRequest::Raft(self.peers.wrap_request(&self.member, request)).into();

@@ -13,15 +13,15 @@ const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 3;
 const SNAPSHOT_BYTES_PER_ENTRY: u64 = 8 << 10;
 /// Caps the number of entries between snapshots that is derived from the snapshot's size, because
 /// the log's index takes about 200 bytes of memory per entry.
-const MAX_ENTRIES: u64 = 1_000_000;
+const MAX_ENTRIES_BETWEEN_SNAPSHOTS: u64 = 1_000_000;
 /// The log that is kept before a snapshot, so that slightly lagging members can catch up from it.
-pub(super) const RETAINED_TAIL: LogSize = LogSize {
+pub(super) const LOG_KEPT_BEFORE_SNAPSHOT: LogSize = LogSize {
     entries: 2_000,
     bytes: 64 << 20,
 };
 /// Limits the old log that is kept for a member that is catching up, as a multiple of the amount of
 /// log between two snapshots.
-const HELD_INTERVALS: u64 = 3;
+const MAX_CATCH_UP_SNAPSHOT_INTERVALS: u64 = 3;
 
 /// The size of a range of the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -32,9 +32,10 @@ pub(super) struct LogSize {
 
 impl LogSize {
     /// Returns how much new log makes the next snapshot due, given the size of the last snapshot.
-    pub(super) fn interval(min_entries: u64, snapshot_bytes: u64) -> Self {
+    pub(super) fn snapshot_interval(min_entries: u64, snapshot_bytes: u64) -> Self {
         Self {
-            entries: min_entries.max(MAX_ENTRIES.min(snapshot_bytes / SNAPSHOT_BYTES_PER_ENTRY)),
+            entries: min_entries
+                .max(MAX_ENTRIES_BETWEEN_SNAPSHOTS.min(snapshot_bytes / SNAPSHOT_BYTES_PER_ENTRY)),
             bytes: MIN_LOG_BYTES.max(snapshot_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE),
         }
     }
@@ -86,9 +87,9 @@ pub(super) fn maintenance_due(
         }
 
         kept.add(length);
-        let is_held =
-            at.held.is_some_and(|held| index >= held) && !kept.exceeds(interval, HELD_INTERVALS);
-        if kept.exceeds(RETAINED_TAIL, 1) && !is_held {
+        let is_held = at.held.is_some_and(|held| index >= held)
+            && !kept.exceeds(interval, MAX_CATCH_UP_SNAPSHOT_INTERVALS);
+        if kept.exceeds(LOG_KEPT_BEFORE_SNAPSHOT, 1) && !is_held {
             purge = Some(index);
             break;
         }
@@ -113,7 +114,7 @@ mod tests {
                 applied,
                 held,
             },
-            LogSize::interval(5000, 0),
+            LogSize::snapshot_interval(5000, 0),
         );
         (snapshot, purge)
     }
@@ -139,7 +140,7 @@ mod tests {
         let mut files = 0;
         let mut written = 0;
         while files < 1_000_000_000 {
-            files += LogSize::interval(1, files * 400).bytes / 250;
+            files += LogSize::snapshot_interval(1, files * 400).bytes / 250;
             written += files;
         }
 

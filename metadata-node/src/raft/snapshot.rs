@@ -31,7 +31,7 @@ const VERSION_OF_FORMAT_1: u32 = 3;
 /// Key length that marks the end of the key-value pairs. No real key is this long.
 const END_OF_PAIRS: u32 = u32::MAX;
 /// Maximum accepted length of a key or value, in bytes.
-const MAX_FIELD: u32 = 64 << 20;
+const MAX_KEY_OR_VALUE_BYTES: u32 = 64 << 20;
 /// Number of bytes at the end of a file that are searched for the Raft metadata.
 const MAX_TRAILER_BYTES: u64 = 64 << 10;
 /// Size of the read and write buffers. BLAKE3 is fast only on long inputs.
@@ -121,12 +121,12 @@ impl SnapshotFolder {
 
     /// Subscribes to the index of the newest durable snapshot. The value becomes `None` if a received
     /// snapshot fails to install.
-    pub fn published(&self) -> watch::Receiver<Option<u64>> {
+    pub fn watch_published_index(&self) -> watch::Receiver<Option<u64>> {
         self.published.subscribe()
     }
 
     /// Signals that a received snapshot failed to install, so that nothing keeps waiting for it.
-    pub fn fail(&self) {
+    pub fn signal_install_failure(&self) {
         self.published.send_replace(None);
     }
 
@@ -159,7 +159,7 @@ impl SnapshotFolder {
     /// Verifies the snapshot at a log index. If it is damaged, sets it aside and returns true.
     pub(super) fn discard_if_damaged(&self, index: u64) -> bool {
         let path = self.folder.join(file_name(index));
-        let Err(error @ SnapshotError::Damaged { .. }) = self.check(&path) else {
+        let Err(error @ SnapshotError::Damaged { .. }) = self.verify_snapshot_file(&path) else {
             return false;
         };
 
@@ -169,7 +169,10 @@ impl SnapshotFolder {
     }
 
     /// Opens the newest snapshot without verifying its contents. Takes a new one if it is missing or unreadable.
-    pub(super) fn current(&self, state: &State) -> Result<Option<(Meta, File)>, SnapshotError> {
+    pub(super) fn open_or_take_snapshot(
+        &self,
+        state: &State,
+    ) -> Result<Option<(Meta, File)>, SnapshotError> {
         let index = self.published.borrow().unwrap_or(0);
         // Taking a snapshot here would block applying entries, so fall back to the damaged file
         // until its replacement is ready.
@@ -241,7 +244,7 @@ impl SnapshotFolder {
 
     /// Returns a path for a temporary export file. A file left behind by a crash is removed at the next
     /// start.
-    pub fn exporting(&self, random: [u8; 8]) -> PathBuf {
+    pub fn temporary_export_path(&self, random: [u8; 8]) -> PathBuf {
         self.folder
             .join(format!("export-{}.new", wmall_proto::ids::to_hex(&random)))
     }
@@ -306,12 +309,12 @@ impl SnapshotFolder {
     }
 
     /// Returns the path to which an incoming snapshot is written.
-    pub fn receiving(&self) -> PathBuf {
+    pub fn incoming_snapshot_path(&self) -> PathBuf {
         self.folder.join("receiving.new")
     }
 
     /// Copies a received snapshot, verifies it and publishes it in the directory.
-    pub fn accept(&self, received: &mut File) -> Result<PathBuf, SnapshotError> {
+    pub fn publish_received_snapshot(&self, received: &mut File) -> Result<PathBuf, SnapshotError> {
         let temporary = self.folder.join("accepting.new");
         let mut copy = SyncingFile::new(File::create(&temporary)?);
         received.seek(io::SeekFrom::Start(0))?;
@@ -319,8 +322,8 @@ impl SnapshotFolder {
         copy.file.sync_all()?;
 
         // If this fails, the next start removes the file.
-        let _ = fs::remove_file(self.receiving());
-        let meta = self.check(&temporary)?;
+        let _ = fs::remove_file(self.incoming_snapshot_path());
+        let meta = self.verify_snapshot_file(&temporary)?;
         Ok(self.publish(&temporary, &meta.snapshot_id)?)
     }
 
@@ -357,7 +360,7 @@ impl SnapshotFolder {
     /// Returns the newest snapshot that passes verification. Damaged snapshots are logged and skipped.
     pub fn newest(&self) -> Result<Option<(Meta, PathBuf)>, SnapshotError> {
         for path in self.list()?.into_iter().rev() {
-            match self.check(&path) {
+            match self.verify_snapshot_file(&path) {
                 Ok(meta) => return Ok(Some((meta, path))),
                 Err(SnapshotError::Io(error)) => return Err(error.into()),
                 Err(error) => tracing::error!(
@@ -372,7 +375,7 @@ impl SnapshotFolder {
 
     /// Verifies a snapshot and replaces the state with its contents.
     pub fn restore(&self, path: &Path, state: &State) -> Result<Meta, SnapshotError> {
-        let meta = self.check(path)?;
+        let meta = self.verify_snapshot_file(path)?;
 
         let mut reader = BufReader::new(File::open(path)?);
         read_header(&mut reader)?;
@@ -388,7 +391,7 @@ impl SnapshotFolder {
     }
 
     /// Reads the whole file, verifies its hash and checks that it belongs to this cluster.
-    pub(crate) fn check(&self, path: &Path) -> Result<Meta, SnapshotError> {
+    pub(crate) fn verify_snapshot_file(&self, path: &Path) -> Result<Meta, SnapshotError> {
         let file = File::open(path)?;
         if let Some(meta) = self.read_meta(&file)
             && self.has_valid_hash(&file).unwrap_or(false)
@@ -499,7 +502,7 @@ fn read_u32(reader: &mut impl Read) -> io::Result<u32> {
 }
 
 fn read_field(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
-    if length > MAX_FIELD {
+    if length > MAX_KEY_OR_VALUE_BYTES {
         return Err(io::ErrorKind::InvalidData.into());
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::leadership::matched_index;
 use super::log_store::LogStore;
-use super::size_policy::{LogMaintenance, LogPositions, LogSize, RETAINED_TAIL};
+use super::size_policy::{LOG_KEPT_BEFORE_SNAPSHOT, LogMaintenance, LogPositions, LogSize};
 use super::snapshot::SnapshotFolder;
 use crate::types::Raft;
 
@@ -13,7 +13,7 @@ use crate::types::Raft;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before the newest snapshot is first verified, since start-up does not verify it. The check
 /// then repeats daily.
-const FIRST_VERIFICATION: Duration = Duration::from_secs(60);
+const FIRST_VERIFICATION_DELAY: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// Triggers snapshots and purges until aborted. `min_entries` is the lower bound on the number of
@@ -24,7 +24,7 @@ pub(crate) async fn trigger_snapshots(
     snapshots: Arc<SnapshotFolder>,
     min_entries: u64,
 ) {
-    let mut verify_at = Instant::now() + FIRST_VERIFICATION;
+    let mut verify_at = Instant::now() + FIRST_VERIFICATION_DELAY;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         // During an installation the log is already purged, but openraft still reports the old snapshot.
@@ -32,7 +32,7 @@ pub(crate) async fn trigger_snapshots(
             continue;
         }
 
-        let at = positions(&raft, &snapshots);
+        let at = current_log_positions(&raft, &snapshots);
         if Instant::now() >= verify_at {
             verify_at += DAY;
             let snapshots = snapshots.clone();
@@ -44,9 +44,13 @@ pub(crate) async fn trigger_snapshots(
 
         let size = snapshots.size(at.covered);
         let is_lost = size.is_none() && at.covered > 0
-            || log.purged().is_some_and(|purged| purged.index > at.covered);
-        let LogMaintenance { snapshot, purge } =
-            log.maintenance_due(at, LogSize::interval(min_entries, size.unwrap_or(0)));
+            || log
+                .last_purged_log_id()
+                .is_some_and(|purged| purged.index > at.covered);
+        let LogMaintenance { snapshot, purge } = log.maintenance_due(
+            at,
+            LogSize::snapshot_interval(min_entries, size.unwrap_or(0)),
+        );
 
         // Each trigger is a no-op while the previous one is in progress. An error means that Raft has
         // stopped, which is reported elsewhere.
@@ -61,15 +65,16 @@ pub(crate) async fn trigger_snapshots(
     }
 }
 
-fn positions(raft: &Raft, snapshots: &SnapshotFolder) -> LogPositions {
+fn current_log_positions(raft: &Raft, snapshots: &SnapshotFolder) -> LogPositions {
     let metrics = raft.metrics();
     let metrics = metrics.borrow();
     let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
     let matched = |member| matched_index(&metrics, member).unwrap_or(0);
     let applied = index(metrics.last_applied);
-    let held = snapshots
-        .transfers
-        .oldest_needed_index(applied.saturating_sub(RETAINED_TAIL.entries / 10), matched);
+    let held = snapshots.transfers.oldest_needed_index(
+        applied.saturating_sub(LOG_KEPT_BEFORE_SNAPSHOT.entries / 10),
+        matched,
+    );
 
     LogPositions {
         covered: index(metrics.snapshot),

@@ -13,9 +13,9 @@ use crate::types::TypeConfig;
 pub(super) type Entry = openraft::Entry<TypeConfig>;
 
 /// Journal record kinds of log entries. The kind determines how the payload is decoded.
-pub(super) const BLANK: u8 = 1;
-pub(super) const NORMAL: u8 = 2;
-pub(super) const MEMBERSHIP: u8 = 3;
+pub(super) const BLANK_ENTRY_KIND: u8 = 1;
+pub(super) const NORMAL_ENTRY_KIND: u8 = 2;
+pub(super) const MEMBERSHIP_ENTRY_KIND: u8 = 3;
 
 /// A log entry as sent over the network.
 #[derive(Debug, Encode, Decode)]
@@ -68,17 +68,17 @@ pub(super) fn decode_log_id(bytes: &[u8; 24]) -> LogId<u64> {
 
 pub(super) fn encode_payload(payload: &EntryPayload<TypeConfig>) -> (u8, Bytes) {
     match payload {
-        EntryPayload::Blank => (BLANK, Bytes::new()),
-        EntryPayload::Normal(bytes) => (NORMAL, bytes.clone()),
-        EntryPayload::Membership(membership) => (MEMBERSHIP, to_json(membership).into()),
+        EntryPayload::Blank => (BLANK_ENTRY_KIND, Bytes::new()),
+        EntryPayload::Normal(bytes) => (NORMAL_ENTRY_KIND, bytes.clone()),
+        EntryPayload::Membership(membership) => (MEMBERSHIP_ENTRY_KIND, to_json(membership).into()),
     }
 }
 
 pub(super) fn decode_payload(kind: u8, bytes: Bytes) -> Result<EntryPayload<TypeConfig>, RpcError> {
     match kind {
-        BLANK => Ok(EntryPayload::Blank),
-        NORMAL => Ok(EntryPayload::Normal(bytes)),
-        MEMBERSHIP => Ok(EntryPayload::Membership(from_json(&bytes)?)),
+        BLANK_ENTRY_KIND => Ok(EntryPayload::Blank),
+        NORMAL_ENTRY_KIND => Ok(EntryPayload::Normal(bytes)),
+        MEMBERSHIP_ENTRY_KIND => Ok(EntryPayload::Membership(from_json(&bytes)?)),
         other => Err(malformed(format!("unknown entry kind {other}"))),
     }
 }

@@ -96,7 +96,7 @@ mod tests {
         maps.iter().map(map).collect()
     }
 
-    fn outcome(
+    fn summarize_map_choice(
         maps: &[(u8, u64, u8)],
         choice: Option<u8>,
     ) -> Option<(u64, Vec<NodeName>, Vec<NodeName>)> {
@@ -114,26 +114,26 @@ mod tests {
         let nodes = |numbers: &[u8]| numbers.iter().map(|&n| name(n)).collect::<Vec<_>>();
         let all = [(1, 7, 0), (2, 9, 0), (3, 9, 0), (4, 12, 0)];
         assert_eq!(
-            outcome(&all, None),
+            summarize_map_choice(&all, None),
             Some((9, nodes(&[2, 3]), nodes(&[1, 4]))),
             "a newer one of one node"
         );
 
         let liar = [(1, 9, 0), (2, 9, 1), (3, 9, 0)];
         assert_eq!(
-            outcome(&liar, None),
+            summarize_map_choice(&liar, None),
             Some((9, nodes(&[1, 3]), nodes(&[2]))),
             "another one of that version"
         );
         assert_eq!(
-            outcome(&[(1, 7, 0)], None),
+            summarize_map_choice(&[(1, 7, 0)], None),
             Some((7, nodes(&[1]), vec![])),
             "nobody else has told"
         );
 
         let older = [(1, 7, 0), (2, 7, 0), (3, 6, 0), (4, 6, 0), (5, 6, 0)];
         assert_eq!(
-            outcome(&older, None).map(|o| o.0),
+            summarize_map_choice(&older, None).map(|o| o.0),
             Some(7),
             "newer, though fewer have it"
         );
@@ -142,19 +142,19 @@ mod tests {
     #[test]
     fn without_agreement_an_operator_chooses() {
         let all = [(1, 7, 0), (2, 8, 0), (3, 9, 1)];
-        assert_eq!(outcome(&all, None), None);
+        assert_eq!(summarize_map_choice(&all, None), None);
         assert_eq!(
             choose_map(node_maps(&all), None).unwrap_err().len(),
             3,
             "all are named"
         );
 
-        assert_eq!(outcome(&all, Some(2)).map(|o| o.0), Some(8));
+        assert_eq!(summarize_map_choice(&all, Some(2)).map(|o| o.0), Some(8));
         assert_eq!(
-            outcome(&all, Some(9)),
+            summarize_map_choice(&all, Some(9)),
             None,
             "one that has not told its map"
         );
-        assert_eq!(outcome(&[], None), None);
+        assert_eq!(summarize_map_choice(&[], None), None);
     }
 }

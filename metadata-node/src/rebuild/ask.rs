@@ -12,7 +12,7 @@ use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError,
 use wmall_transport::progress;
 use wmall_transport::{Endpoint, Target, collect};
 
-use super::found::{LIST_ATTEMPTS, RebuildError, TIMEOUT};
+use super::found::{DATA_NODE_TIMEOUT, LIST_ATTEMPTS, RebuildError};
 use super::inventory::{FoundChunk, Inventory};
 
 pub(super) type Addresses = BTreeMap<NodeName, Address>;
@@ -54,7 +54,7 @@ pub(super) async fn fetch_maps(
             .call(
                 &target,
                 &MetadataRequest::GetTopology { known: 0 }.into(),
-                TIMEOUT,
+                DATA_NODE_TIMEOUT,
             )
             .await
         {
@@ -134,7 +134,7 @@ async fn list_page(
     let list = DataRequest::ListPieces(ListRequest { disk, after }).into();
     let mut last = RpcError::internal("no attempt was made");
     for _ in 0..LIST_ATTEMPTS {
-        match endpoint.call(target, &list, TIMEOUT).await {
+        match endpoint.call(target, &list, DATA_NODE_TIMEOUT).await {
             Ok(Response::Pieces(page)) => return Ok(page),
             Ok(_) => return Err(RpcError::internal("unexpected response type")),
             Err(error) => last = error,
@@ -144,7 +144,7 @@ async fn list_page(
 }
 
 /// Reads the manifest blocks into the inventory, and verifies each against its chunk id.
-pub(super) async fn read_blocks(
+pub(super) async fn read_manifest_blocks(
     endpoint: &Endpoint,
     map: &Topology,
     seeds: &Addresses,
@@ -284,7 +284,11 @@ async fn read_piece(
     };
 
     let mut reply = endpoint
-        .ask(target, &DataRequest::ReadPiece(request).into(), TIMEOUT)
+        .ask(
+            target,
+            &DataRequest::ReadPiece(request).into(),
+            DATA_NODE_TIMEOUT,
+        )
         .await?;
     let Response::Piece { length, .. } = reply.response else {
         return Err(RpcError::internal("unexpected response type"));
@@ -297,7 +301,7 @@ async fn read_piece(
             format!("timed out while reading a piece from {}", target.node),
         )
     };
-    Ok(progress::timeout(TIMEOUT, reading)
+    Ok(progress::timeout(DATA_NODE_TIMEOUT, reading)
         .await
         .map_err(timed_out)??
         .concat())

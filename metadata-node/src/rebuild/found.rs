@@ -12,7 +12,7 @@ use super::agree::OtherMap;
 use crate::raft::SnapshotError;
 
 /// Timeout for a request to a data node.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const DATA_NODE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Number of attempts to fetch one page of a piece list.
 pub(super) const LIST_ATTEMPTS: usize = 3;
@@ -21,7 +21,7 @@ pub(super) const LIST_ATTEMPTS: usize = 3;
 pub(super) const MAX_INCOMPLETE_LISTED: usize = 100;
 
 /// Number of chunks after which a batch of files is written to the state.
-pub(super) const BATCH_CHUNKS: usize = 4096;
+pub(super) const CHUNKS_PER_WRITE_BATCH: usize = 4096;
 
 /// An error from rebuilding the metadata.
 #[derive(Debug, thiserror::Error)]

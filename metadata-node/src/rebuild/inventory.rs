@@ -13,11 +13,11 @@ use wmall_proto::{DiskId, Topology, codec};
 use wmall_runtime::view::{LsmStore, OnDisk};
 
 /// Key prefix of the pieces, by chunk and disk.
-const PIECES: u8 = b'p';
+const PIECE_KEY_PREFIX: u8 = b'p';
 /// Key prefix of the manifest blocks. An unreadable block is empty.
-const BLOCKS: u8 = b'b';
+const MANIFEST_BLOCK_KEY_PREFIX: u8 = b'b';
 /// Key prefix of the chunks that belong to a recovered manifest.
-const REFERENCED: u8 = b'n';
+const REFERENCED_CHUNK_KEY_PREFIX: u8 = b'n';
 
 fn key(kind: u8, chunk: PoolChunk) -> Vec<u8> {
     [vec![kind], codec::encode(&chunk)].concat()
@@ -92,7 +92,7 @@ impl Inventory {
     pub(super) fn add(&self, disk: DiskId, pieces: &[HeldPiece]) -> Result<(), StoreError> {
         let pair = |piece: &HeldPiece| {
             (
-                [key(PIECES, piece.key), codec::encode(&disk)].concat(),
+                [key(PIECE_KEY_PREFIX, piece.key), codec::encode(&disk)].concat(),
                 Some(codec::encode(&(disk, piece))),
             )
         };
@@ -100,7 +100,9 @@ impl Inventory {
     }
 
     pub(super) fn chunk(&self, chunk: PoolChunk) -> Result<FoundChunk, StoreError> {
-        let pairs = self.0.scan(&key(PIECES, chunk), None, usize::MAX)?;
+        let pairs = self
+            .0
+            .scan(&key(PIECE_KEY_PREFIX, chunk), None, usize::MAX)?;
         Ok(FoundChunk {
             key: chunk,
             pieces: pairs
@@ -117,7 +119,7 @@ impl Inventory {
     ) -> Result<impl Iterator<Item = Result<FoundChunk, StoreError>> + use<>, StoreError> {
         let mut all = self
             .0
-            .freeze(&[PIECES])?
+            .freeze(&[PIECE_KEY_PREFIX])?
             .map(|pair| decode::<(DiskId, HeldPiece)>(&pair?.1))
             .peekable();
 
@@ -137,34 +139,44 @@ impl Inventory {
     }
 
     pub(super) fn add_block(&self, chunk: PoolChunk, bytes: Vec<u8>) -> Result<(), StoreError> {
-        self.0
-            .apply(&Changes::from([(key(BLOCKS, chunk), Some(bytes))]))
+        self.0.apply(&Changes::from([(
+            key(MANIFEST_BLOCK_KEY_PREFIX, chunk),
+            Some(bytes),
+        )]))
     }
 
     pub(super) fn block(&self, chunk: PoolChunk) -> Result<Option<Block>, StoreError> {
         Ok(self
             .0
-            .get(&key(BLOCKS, chunk))?
+            .get(&key(MANIFEST_BLOCK_KEY_PREFIX, chunk))?
             .and_then(|bytes| Block::decode(&bytes)))
     }
 
     pub(super) fn blocks(
         &self,
     ) -> Result<impl Iterator<Item = Result<PoolChunk, StoreError>> + use<>, StoreError> {
-        Ok(self.0.freeze(&[BLOCKS])?.map(|pair| decode(&pair?.0[1..])))
+        Ok(self
+            .0
+            .freeze(&[MANIFEST_BLOCK_KEY_PREFIX])?
+            .map(|pair| decode(&pair?.0[1..])))
     }
 
     pub(super) fn mark_referenced(&self, chunk: PoolChunk) -> Result<(), StoreError> {
-        self.0
-            .apply(&Changes::from([(key(REFERENCED, chunk), Some(Vec::new()))]))
+        self.0.apply(&Changes::from([(
+            key(REFERENCED_CHUNK_KEY_PREFIX, chunk),
+            Some(Vec::new()),
+        )]))
     }
 
     pub(super) fn is_referenced(&self, chunk: PoolChunk) -> Result<bool, StoreError> {
-        Ok(self.0.get(&key(REFERENCED, chunk))?.is_some())
+        Ok(self
+            .0
+            .get(&key(REFERENCED_CHUNK_KEY_PREFIX, chunk))?
+            .is_some())
     }
 
     /// Returns the database's first error. Call it after lookups from callbacks that cannot return an error.
-    pub(super) fn check(&self) -> Result<(), StoreError> {
+    pub(super) fn check_for_database_error(&self) -> Result<(), StoreError> {
         self.0.failed().map_or(Ok(()), Err)
     }
 }

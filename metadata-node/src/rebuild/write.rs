@@ -13,7 +13,7 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, FileId, PoolId, Topology};
 use wmall_state::{FoundFile, Holders, Shards, State};
 
-use super::found::{BATCH_CHUNKS, MAX_INCOMPLETE_LISTED, RebuildError, Rebuilt};
+use super::found::{CHUNKS_PER_WRITE_BATCH, MAX_INCOMPLETE_LISTED, RebuildError, Rebuilt};
 use super::inventory::{FoundChunk, Inventory};
 
 /// A write error, before the output path is attached.
@@ -71,7 +71,7 @@ impl RecoveredFileWriter<'_> {
         how: &str,
     ) -> Result<(), WriteError> {
         let id = manifest.id();
-        let has_moved = self.is_known_elsewhere(pool, &id)?;
+        let has_moved = self.is_only_in_other_pools(pool, &id)?;
         if has_moved && !chunks.iter().all(|found| found.is_readable(self.map)) {
             return Ok(());
         }
@@ -106,7 +106,7 @@ impl RecoveredFileWriter<'_> {
             self.files.push(file);
         }
 
-        if self.holders.len() >= BATCH_CHUNKS {
+        if self.holders.len() >= CHUNKS_PER_WRITE_BATCH {
             self.flush()
         } else {
             Ok(())
@@ -136,7 +136,7 @@ impl RecoveredFileWriter<'_> {
         Ok(left)
     }
 
-    fn is_known_elsewhere(&self, pool: PoolId, file: &FileId) -> Result<bool, StoreError> {
+    fn is_only_in_other_pools(&self, pool: PoolId, file: &FileId) -> Result<bool, StoreError> {
         self.state
             .pools_of(file)
             .map(|pools| !pools.is_empty() && !pools.contains(&pool))
@@ -244,7 +244,7 @@ impl RecoveredFileWriter<'_> {
                 continue;
             };
 
-            if self.is_known_elsewhere(pool, &manifest.id())? {
+            if self.is_only_in_other_pools(pool, &manifest.id())? {
                 self.add(pool, manifest, &[found], "chunk")?;
                 continue;
             }
@@ -254,7 +254,7 @@ impl RecoveredFileWriter<'_> {
                     derived.push((pool, chunk, length));
                     report.derived += 1;
                 }
-                if derived.len() >= BATCH_CHUNKS {
+                if derived.len() >= CHUNKS_PER_WRITE_BATCH {
                     self.state.adopt_derived(&std::mem::take(&mut derived))?;
                 }
                 continue;

@@ -8,7 +8,7 @@ use wmall_state::{NO_EPOCH, State};
 
 use super::*;
 use crate::config::{MemberEntry, RawConfig};
-use crate::raft::Machine;
+use crate::raft::StateMachineAdapter;
 use crate::types::TypeConfig;
 use crate::view;
 
@@ -108,7 +108,7 @@ async fn create_member(config: &Config, entries: Vec<openraft::Entry<TypeConfig>
 
     let snapshots = SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap();
     let state = std::sync::Arc::new(view::open(folder, &log, &snapshots).unwrap());
-    let mut machine = Machine::new(state.clone(), std::sync::Arc::new(snapshots));
+    let mut machine = StateMachineAdapter::new(state.clone(), std::sync::Arc::new(snapshots));
     machine
         .apply(entries.into_iter().take(applied).collect::<Vec<_>>())
         .await
@@ -140,7 +140,7 @@ async fn assert_recovered(config: &Config) {
         Some(Vote::new(5, 1)),
         "above every term of before"
     );
-    assert_eq!(log.purged().map(|id| id.index), Some(LAST));
+    assert_eq!(log.last_purged_log_id().map(|id| id.index), Some(LAST));
 
     let snapshots = SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap();
     let state = view::open(folder, &log, &snapshots).unwrap();

@@ -76,7 +76,7 @@ impl Service {
     }
 
     /// Records a gateway's report, or that it has shut down.
-    pub(super) async fn gateway_beat(
+    pub(super) async fn handle_gateway_heartbeat(
         &self,
         name: &NodeName,
         report: Option<GatewayReport>,
@@ -174,7 +174,7 @@ impl Service {
 
         match via {
             Credential::Key(..) | Credential::Anonymous
-                if is_follow_up || self.has_right(caller, request)? =>
+                if is_follow_up || self.is_allowed_by_bucket_right(caller, request)? =>
             {
                 Ok(())
             }

@@ -52,7 +52,7 @@ impl Service {
                 .propose_audited(None, by, Command::Note { act })
                 .await?;
         }
-        self.members.change(command).await
+        self.members.apply_membership_command(command).await
     }
 
     pub(super) async fn administer(
@@ -77,7 +77,7 @@ impl Service {
         }
 
         let new_key = |id, user, scopes, ttl_ms: Option<u64>| {
-            let created_ms = self.clock.date_ms();
+            let created_ms = self.clock.user_period_start_ms();
             AccessKey {
                 id,
                 user,
@@ -103,7 +103,7 @@ impl Service {
                 ttl_ms,
                 wait_for_layout,
             } => {
-                let expires_ms = self.clock.date_ms().saturating_add(ttl_ms);
+                let expires_ms = self.clock.user_period_start_ms().saturating_add(ttl_ms);
                 let created_by = Some(by.clone());
                 let used = None;
                 let token = TokenRecord {
@@ -157,8 +157,10 @@ impl Service {
             }
             UserCommand::Configure(bucket, setting) => {
                 if matches!(setting, wmall_proto::sharing::Setting::LifecycleText(_)) {
-                    self.state
-                        .require_level(wmall_proto::release::LIFECYCLE_TEXT, "lifecycle texts")?;
+                    self.state.require_level(
+                        wmall_proto::release::LIFECYCLE_TEXT_LEVEL,
+                        "lifecycle texts",
+                    )?;
                 }
                 if wmall_proto::codec::encode(&setting).len() > MAX_SETTING_BYTES {
                     return Err(RpcError::new(
@@ -205,7 +207,7 @@ impl Service {
             UserCommand::RemoveBucket { name, purge } => Command::RemoveBucket { name, purge },
             UserCommand::ChangeBucket { name, change } => Command::ChangeBucket { name, change },
             UserCommand::AllowDeletion { force } => self.allow_deletion(force).await?,
-            UserCommand::Operate(operation) => self.operate(operation).await?,
+            UserCommand::Operate(operation) => self.command_for_operation(operation).await?,
         };
 
         self.proposer
@@ -218,16 +220,16 @@ impl Service {
 /// log, so this bounds the size of that record.
 const MAX_UPKEEP_BYTES: usize = 2048;
 /// Bounds on a join token's validity period, in milliseconds.
-const MIN_TTL_MS: u64 = 1_000;
+const MIN_TOKEN_TTL_MS: u64 = 1_000;
 
-const MAX_TTL_MS: u64 = 30 * 86_400_000;
+const MAX_TOKEN_TTL_MS: u64 = 30 * 86_400_000;
 
 /// Validates a new token's validity period, name and scopes.
 fn check_token(token: &TokenRecord, ttl_ms: u64) -> Result<(), RpcError> {
     let is_user = matches!(token.role, Role::Client | Role::Validator);
     let refused = |code, why: &str| Err(RpcError::new(code, why));
 
-    if !(MIN_TTL_MS..=MAX_TTL_MS).contains(&ttl_ms) {
+    if !(MIN_TOKEN_TTL_MS..=MAX_TOKEN_TTL_MS).contains(&ttl_ms) {
         return refused(
             ErrorCode::OutOfBounds,
             "a token's validity period must be between 1 second and 30 days",

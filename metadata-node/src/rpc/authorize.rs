@@ -14,7 +14,7 @@ use wmall_proto::sharing::Document;
 use wmall_proto::{BucketName, ErrorCode, Role, RpcError};
 
 /// The permission that a request requires.
-enum Requirement<'a> {
+enum RequiredPermission<'a> {
     /// Nothing beyond the caller's role.
     Role,
     /// A scope with at least this access, on any bucket.
@@ -39,26 +39,28 @@ pub(crate) fn authorize(
 
     let need = requirement_of(request);
     let hint = match need {
-        Requirement::Viewer | Requirement::Operator => {
+        RequiredPermission::Viewer | RequiredPermission::Operator => {
             "ask an operator, or use such a configuration with --config"
         }
         _ => "an operator can grant scopes: `wmall user set NAME SCOPE…`",
     };
 
     let (allowed, what) = match need {
-        Requirement::Role => return Ok(()),
-        Requirement::Viewer if role == Role::Viewer => return Ok(()),
-        Requirement::Viewer => (false, "an operator's or a viewer's certificate".to_string()),
+        RequiredPermission::Role => return Ok(()),
+        RequiredPermission::Viewer if role == Role::Viewer => return Ok(()),
+        RequiredPermission::Viewer => {
+            (false, "an operator's or a viewer's certificate".to_string())
+        }
         _ if role == Role::Viewer => {
             let reason = "a viewer can see the cluster's status, but not its files or users";
             return Err(RpcError::new(ErrorCode::Denied, reason).hint("ask an operator"));
         }
-        Requirement::Operator => (false, "an operator's certificate".to_string()),
-        Requirement::Some(access) => (
+        RequiredPermission::Operator => (false, "an operator's certificate".to_string()),
+        RequiredPermission::Some(access) => (
             scopes()?.iter().any(|s| s.access >= access),
             format!("a scope such as BUCKET:{}", access.as_str()),
         ),
-        Requirement::Bucket(bucket, access) => {
+        RequiredPermission::Bucket(bucket, access) => {
             let wanted = Scope {
                 bucket: bucket.cloned(),
                 access,
@@ -76,23 +78,23 @@ pub(crate) fn authorize(
     Err(RpcError::new(ErrorCode::Denied, format!("this request requires {what}")).hint(hint))
 }
 
-fn requirement_of(request: &MetadataRequest) -> Requirement<'_> {
+fn requirement_of(request: &MetadataRequest) -> RequiredPermission<'_> {
     match request {
         MetadataRequest::Read { query, .. } => query_requirement(query),
         MetadataRequest::Commit { commit, .. }
         | MetadataRequest::Store { commit, .. }
         | MetadataRequest::StoreVersion { commit, .. } => match commit {
             CommitRequest::Part { bucket, .. } => {
-                Requirement::Bucket(bucket.as_ref(), Access::Write)
+                RequiredPermission::Bucket(bucket.as_ref(), Access::Write)
             }
             CommitRequest::File { object, .. } => {
-                Requirement::Bucket(object.as_ref().map(|(bucket, _)| bucket), Access::Write)
+                RequiredPermission::Bucket(object.as_ref().map(|(bucket, _)| bucket), Access::Write)
             }
         },
         MetadataRequest::Name { command, .. } => name_command_requirement(command),
         MetadataRequest::Administer { command, .. } => user_command_requirement(command),
         // Each item of a batch is authorised as the equivalent single call.
-        MetadataRequest::WriteBatch(_) | MetadataRequest::Resolve(_) => Requirement::Role,
+        MetadataRequest::WriteBatch(_) | MetadataRequest::Resolve(_) => RequiredPermission::Role,
         // The role table alone governs these requests.
         MetadataRequest::Raft(_)
         | MetadataRequest::ActFor { .. }
@@ -122,17 +124,17 @@ fn requirement_of(request: &MetadataRequest) -> Requirement<'_> {
         | MetadataRequest::CheckRange(_)
         | MetadataRequest::OpenDashboard
         | MetadataRequest::Report
-        | MetadataRequest::ChangeSetting { .. } => Requirement::Role,
+        | MetadataRequest::ChangeSetting { .. } => RequiredPermission::Role,
     }
 }
 
-fn query_requirement(query: &Query) -> Requirement<'_> {
+fn query_requirement(query: &Query) -> RequiredPermission<'_> {
     match query {
         Query::File { .. } | Query::Chunk(_) | Query::Grades(GradesOf::File { .. }) => {
-            Requirement::Some(Access::Read)
+            RequiredPermission::Some(Access::Read)
         }
-        Query::Grant { .. } | Query::Salvage { .. } => Requirement::Some(Access::Read),
-        Query::Known { .. } => Requirement::Some(Access::Write),
+        Query::Grant { .. } | Query::Salvage { .. } => RequiredPermission::Some(Access::Read),
+        Query::Known { .. } => RequiredPermission::Some(Access::Write),
         Query::Drain(_)
         | Query::Jobs
         | Query::Holdings
@@ -144,31 +146,31 @@ fn query_requirement(query: &Query) -> Requirement<'_> {
         | Query::CapacityPlan(_)
         | Query::Insight(InsightQuery::Plan(_) | InsightQuery::History)
         | Query::Events { .. }
-        | Query::AllEvents { .. } => Requirement::Viewer,
+        | Query::AllEvents { .. } => RequiredPermission::Viewer,
         Query::AccessHeld
         | Query::Upkeep
         | Query::Traffic
-        | Query::Insight(InsightQuery::Work | InsightQuery::Usage) => Requirement::Role,
+        | Query::Insight(InsightQuery::Work | InsightQuery::Usage) => RequiredPermission::Role,
         Query::Inspect { versions, .. } => match &versions[..] {
-            [only] => Requirement::Bucket(Some(&only.bucket), Access::Read),
+            [only] => RequiredPermission::Bucket(Some(&only.bucket), Access::Read),
             // The handler authorises each version separately.
-            _ => Requirement::Role,
+            _ => RequiredPermission::Role,
         },
         Query::Versions(listing) | Query::VersionRecords(listing) => {
-            Requirement::Bucket(Some(&listing.bucket), Access::Read)
+            RequiredPermission::Bucket(Some(&listing.bucket), Access::Read)
         }
         Query::Permits(bucket, _, permission) => {
-            Requirement::Bucket(Some(bucket), permission.access())
+            RequiredPermission::Bucket(Some(bucket), permission.access())
         }
         Query::Sharing(bucket)
         | Query::RulePlan(bucket, ..)
         | Query::Document(bucket, Document::Policy) => {
-            Requirement::Bucket(Some(bucket), Access::Admin)
+            RequiredPermission::Bucket(Some(bucket), Access::Admin)
         }
         Query::DryRun(_)
         | Query::MovePlan(..)
         | Query::ImportedKeys(_)
-        | Query::RemovedFiles(_) => Requirement::Operator,
+        | Query::RemovedFiles(_) => RequiredPermission::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
         | Query::Delimited { bucket, .. }
@@ -184,19 +186,19 @@ fn query_requirement(query: &Query) -> Requirement<'_> {
         | Query::Document(bucket, _)
         | Query::PartFile(bucket, ..)
         | Query::Keyring(bucket)
-        | Query::Bucket(bucket) => Requirement::Bucket(Some(bucket), Access::Read),
-        Query::Buckets { .. } => Requirement::Bucket(None, Access::Read),
+        | Query::Bucket(bucket) => RequiredPermission::Bucket(Some(bucket), Access::Read),
+        Query::Buckets { .. } => RequiredPermission::Bucket(None, Access::Read),
         Query::Tokens
         | Query::GatewayTokens
         | Query::Keys(_)
         | Query::Users { .. }
-        | Query::Audit { .. } => Requirement::Operator,
+        | Query::Audit { .. } => RequiredPermission::Operator,
     }
 }
 
-fn name_command_requirement(command: &NameCommand) -> Requirement<'_> {
+fn name_command_requirement(command: &NameCommand) -> RequiredPermission<'_> {
     let bucket = match command {
-        NameCommand::Import { .. } => return Requirement::Operator,
+        NameCommand::Import { .. } => return RequiredPermission::Operator,
         NameCommand::Remove { bucket, .. }
         | NameCommand::Restore { bucket, .. }
         | NameCommand::BeginMultipart(bucket, ..)
@@ -205,7 +207,7 @@ fn name_command_requirement(command: &NameCommand) -> Requirement<'_> {
         NameCommand::Version(version, _) => Some(&version.bucket),
         NameCommand::Unpin { .. } | NameCommand::Repin(_) => None,
     };
-    Requirement::Bucket(
+    RequiredPermission::Bucket(
         bucket,
         if command.is_for_good() {
             Access::Admin
@@ -215,22 +217,22 @@ fn name_command_requirement(command: &NameCommand) -> Requirement<'_> {
     )
 }
 
-fn user_command_requirement(command: &UserCommand) -> Requirement<'_> {
+fn user_command_requirement(command: &UserCommand) -> RequiredPermission<'_> {
     match command {
         UserCommand::ChangeBucket { name, .. }
         | UserCommand::RemoveBucket { name, .. }
         | UserCommand::SetKeyring { bucket: name, .. }
         | UserCommand::Configure(name, _)
-        | UserCommand::SetPublic(name, _) => Requirement::Bucket(Some(name), Access::Admin),
+        | UserCommand::SetPublic(name, _) => RequiredPermission::Bucket(Some(name), Access::Admin),
         UserCommand::Upkeep(
             UpkeepCommand::SetRule(name, _)
             | UpkeepCommand::RemoveRule(name, _)
             | UpkeepCommand::ReportMirror(name, _, None),
-        ) => Requirement::Bucket(Some(name), Access::Admin),
+        ) => RequiredPermission::Bucket(Some(name), Access::Admin),
         UserCommand::Upkeep(UpkeepCommand::ReportMirror(name, ..)) => {
-            Requirement::Bucket(Some(name), Access::Read)
+            RequiredPermission::Bucket(Some(name), Access::Read)
         }
-        UserCommand::CreateBucket { .. } => Requirement::Bucket(None, Access::Admin),
+        UserCommand::CreateBucket { .. } => RequiredPermission::Bucket(None, Access::Admin),
         UserCommand::CreatePool { .. }
         | UserCommand::AllowDeletion { .. }
         | UserCommand::CreateToken { .. }
@@ -243,7 +245,7 @@ fn user_command_requirement(command: &UserCommand) -> Requirement<'_> {
         | UserCommand::ImportKey { .. }
         | UserCommand::Upkeep(UpkeepCommand::StartMove(..) | UpkeepCommand::RemovePool(_))
         | UserCommand::SetGrants(_)
-        | UserCommand::Operate(_) => Requirement::Operator,
+        | UserCommand::Operate(_) => RequiredPermission::Operator,
     }
 }
 

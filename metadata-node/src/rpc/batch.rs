@@ -9,7 +9,7 @@ use wmall_proto::versions::{FoundVersion, VersionRef};
 use wmall_proto::{BucketName, ObjectName, RpcError};
 
 use super::caller::Caller;
-use super::{Service, query_failed};
+use super::{Service, query_error_to_rpc};
 
 impl Service {
     /// Proposes the writes concurrently, so that they normally share one Raft entry. Each remains a command
@@ -73,7 +73,7 @@ impl Service {
 
     /// Looks up object versions. A single version is already authorised; in a batch, each version
     /// is authorised here and gets its own result.
-    pub(super) fn inspect(
+    pub(super) fn inspect_versions(
         &self,
         caller: &Caller,
         versions: &[VersionRef],
@@ -94,7 +94,10 @@ impl Service {
                 },
             )?;
 
-            let mut found = self.state.inspect(version, false).map_err(query_failed)?;
+            let mut found = self
+                .state
+                .inspect(version, false)
+                .map_err(query_error_to_rpc)?;
             if let FoundVersion::Object(object, _) = &mut found {
                 object.file.chunks.truncate(MAX_RESOLVED_CHUNKS);
                 object.file.chunks.shrink_to_fit();
@@ -106,13 +109,13 @@ impl Service {
             [only] => vec![Ok(self
                 .state
                 .inspect(only, with_parts)
-                .map_err(query_failed)?)],
+                .map_err(query_error_to_rpc)?)],
             _ => versions.iter().map(in_batch).collect(),
         })))
     }
 
     /// Looks up the names after a single read-index round.
-    pub(super) async fn resolve(
+    pub(super) async fn resolve_object_names(
         &self,
         caller: &Caller,
         names: Vec<(BucketName, ObjectName)>,

@@ -39,7 +39,7 @@ impl Service {
         let is_repair = matches!(annotation, Some((Purpose::Repair, _)));
         if is_repair || matches!(annotation, Some((Purpose::Copy { .. }, _))) {
             self.state.require_level(
-                wmall_proto::release::WHOLE_COPIES,
+                wmall_proto::release::COPY_ORIGINS_LEVEL,
                 "repairs and copies of versions",
             )?;
         }
@@ -60,7 +60,7 @@ impl Service {
 
         let topology = self.state.topology();
         if let Err(error) = self.check_commit(&topology, &mut commit).await {
-            return Err(self.confirm_error(&topology, error).await);
+            return Err(self.make_retryable_if_map_stale(&topology, error).await);
         }
 
         let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = &commit;
@@ -103,7 +103,7 @@ impl Service {
     /// Checks that `error` was not caused by a stale `topology`, which a leader may have if it has
     /// been replaced without knowing it. This costs a read-index round. Returns `error` if the
     /// cluster map is current, and a retryable error otherwise.
-    async fn confirm_error(&self, topology: &Topology, error: RpcError) -> RpcError {
+    async fn make_retryable_if_map_stale(&self, topology: &Topology, error: RpcError) -> RpcError {
         match self.reads.wait().await {
             Err(no_leader) => no_leader,
             Ok(()) if self.state.topology().version == topology.version => error,
@@ -269,7 +269,7 @@ impl Service {
         let topology = self.state.topology();
         let (incarnation, pieces) = match self.verify_fetched_pieces(&topology, disk, &receipts) {
             Ok(fetched) => fetched,
-            Err(error) => return Err(self.confirm_error(&topology, error).await),
+            Err(error) => return Err(self.make_retryable_if_map_stale(&topology, error).await),
         };
 
         let command = Command::CloseTickets {

@@ -11,9 +11,9 @@ use wmall_proto::{ErrorCode, NodeName, Role, RpcError, codec};
 use wmall_transport::Peer;
 
 use super::Service;
-use crate::leader::Witness;
+use crate::leader::ForwarderVote;
 use crate::raft::{is_leader, leader};
-use crate::types::target;
+use crate::types::rpc_target;
 
 /// Limits on forwarded calls in flight. They share one connection, which has 512 streams.
 pub(crate) const FORWARDING_LIMITS: Bounds = Bounds {
@@ -24,7 +24,7 @@ pub(crate) const FORWARDING_LIMITS: Bounds = Bounds {
     reserve: 96,
 };
 /// Timeout for a forwarded call. It is slightly longer than the leader's timeout for a proposal.
-const TIMEOUT: Duration = Duration::from_secs(11);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(11);
 
 /// A call, with the caller's certificate and the follower's vote.
 #[derive(Encode, Decode)]
@@ -51,7 +51,7 @@ impl Service {
         }
 
         let leader = leader(&self.raft)?;
-        let target = target(&leader)?;
+        let target = rpc_target(&leader)?;
         let _permit = self
             .forwarded
             .try_take(Arc::new(peer.actor()), peer.role.is_privileged(), 1)
@@ -85,9 +85,9 @@ impl Service {
 
         // A membership change may take longer, and ends with its own timeout.
         let timeout = if request.kind() == CallKind::Member {
-            10 * TIMEOUT
+            10 * FORWARD_TIMEOUT
         } else {
-            TIMEOUT
+            FORWARD_TIMEOUT
         };
 
         let mut metrics = self.raft.server_metrics();
@@ -149,7 +149,7 @@ impl Service {
             return Err(RpcError::new(ErrorCode::Denied, reason));
         }
 
-        Witness {
+        ForwarderVote {
             member: call.from,
             vote,
         }

@@ -9,7 +9,7 @@ use wmall_proto::versions::FoundVersion;
 use wmall_proto::{ChunkId, ErrorCode, FileId, Role, RpcError, codec};
 
 use super::caller::{Caller, Credential};
-use super::{Service, query_failed, store_failed};
+use super::{Service, query_error_to_rpc, store_failed};
 
 fn file_pages(response: &Response) -> Vec<&FilePage> {
     match response {
@@ -38,7 +38,12 @@ impl Service {
         self.grant_key().map(Response::GrantKey)
     }
 
-    fn grant(&self, (key, to): (&GrantKey, &Actor), file: FileId, chunks: &[ChunkId]) -> Grant {
+    fn issue_read_grant(
+        &self,
+        (key, to): (&GrantKey, &Actor),
+        file: FileId,
+        chunks: &[ChunkId],
+    ) -> Grant {
         // Use the later of the two clocks. The cluster clock lags on a member that restarted
         // without a leader, so grants dated by it would already have expired.
         key.grant(
@@ -60,7 +65,7 @@ impl Service {
             .into_iter()
             .filter(|page| page.first == 0);
         let grants = starts
-            .map(|page| self.grant(grant_context, page.id, &page.chunks))
+            .map(|page| self.issue_read_grant(grant_context, page.id, &page.chunks))
             .collect();
         Response::Granted(codec::encode(&response), grants)
     }
@@ -118,11 +123,15 @@ impl Service {
         let reason = format!(
             "reading file {file} requires a scope on a bucket that contains it, or on all buckets"
         );
-        Err(self.deny(caller, RpcError::new(ErrorCode::Denied, reason)))
+        Err(self.deny_read(caller, RpcError::new(ErrorCode::Denied, reason)))
     }
 
     /// Hides a deleted object from an access key that looks it up by its file id. S3 callers expect it to be gone.
-    fn check_current(&self, caller: &Caller, file: &FilePage) -> Result<(), RpcError> {
+    fn hide_deleted_file_from_access_key(
+        &self,
+        caller: &Caller,
+        file: &FilePage,
+    ) -> Result<(), RpcError> {
         let Credential::Key(_, scopes) = &caller.via else {
             return Ok(());
         };
@@ -144,7 +153,7 @@ impl Service {
         Err(RpcError::not_found(format!("file {}", file.id)))
     }
 
-    fn deny(&self, caller: &Caller, error: RpcError) -> RpcError {
+    fn deny_read(&self, caller: &Caller, error: RpcError) -> RpcError {
         let error = error.hint("an operator can grant scopes: `wmall user set NAME SCOPE…`");
         match caller.via {
             Credential::Anonymous => error,
@@ -155,7 +164,7 @@ impl Service {
     /// Runs a query whose result may depend on the caller. `grant_context` holds the key for
     /// issuing read grants, as of the request's arrival, and the connection's principal, to which
     /// the grants are issued.
-    pub(super) async fn read_as(
+    pub(super) async fn run_query_for_caller(
         &self,
         caller: &Caller,
         grant_context: Option<(&GrantKey, &Actor)>,
@@ -179,7 +188,7 @@ impl Service {
                 },
                 _,
             ) => {
-                return self.inspect(caller, versions, *with_parts);
+                return self.inspect_versions(caller, versions, *with_parts);
             }
             (Query::Traffic, _) => {
                 self.require_leader()?;
@@ -188,9 +197,11 @@ impl Service {
                 )));
             }
             (Query::Insight(query), _) => {
-                return self.insight(caller.peer.role, query.clone()).await;
+                return self
+                    .answer_insight_query(caller.peer.role, query.clone())
+                    .await;
             }
-            (Query::Upkeep, _) => return self.upkeep(caller).await,
+            (Query::Upkeep, _) => return self.list_moves_and_mirrors(caller).await,
             (Query::Known { .. }, _) if !self.may_reuse_chunks(caller)? => {
                 return Ok(Response::Read(QueryReply::Known(false)));
             }
@@ -199,9 +210,9 @@ impl Service {
                 let chunks = self
                     .state
                     .chunks_to_grant(file, *first)
-                    .map_err(query_failed)?;
+                    .map_err(query_error_to_rpc)?;
                 self.check_file_access(caller, file, false)?;
-                Some(self.grant(issue, *file, &chunks))
+                Some(self.issue_read_grant(issue, *file, &chunks))
             }
             (Query::Salvage { file, chunks }, Some(issue)) => {
                 check_limit("chunks", chunks.len(), GRANT_CHUNKS as usize)?;
@@ -210,9 +221,9 @@ impl Service {
                     || is_validator && self.state.are_lost(chunks).map_err(|e| store_failed(&e))?)
                 {
                     let reason = "salvaging requires a scope on all buckets, except for a validator after a restore";
-                    return Err(self.deny(caller, RpcError::new(ErrorCode::Denied, reason)));
+                    return Err(self.deny_read(caller, RpcError::new(ErrorCode::Denied, reason)));
                 }
-                Some(self.grant(issue, *file, chunks))
+                Some(self.issue_read_grant(issue, *file, chunks))
             }
             _ => {
                 let response = self.read(linearizable, query).await?;
@@ -220,7 +231,7 @@ impl Service {
                     (query, &response)
                 {
                     self.check_file_access(caller, id, *first == 0)?;
-                    self.check_current(caller, page)?;
+                    self.hide_deleted_file_from_access_key(caller, page)?;
                 }
                 return Ok(response);
             }

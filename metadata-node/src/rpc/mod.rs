@@ -111,7 +111,7 @@ impl Handler for Service {
                     }
                     RaftRequest::Join(join) => {
                         self.peers.check_call_incarnations(call)?;
-                        let issued = Box::pin(self.enrollment.redeem(join.clone())).await?;
+                        let issued = Box::pin(self.enrollment.redeem_token(join.clone())).await?;
                         return Ok(Response::Renewed(issued));
                     }
                     _ => {}
@@ -208,12 +208,14 @@ impl Service {
         let peer = &caller.peer;
         match request {
             MetadataRequest::Raft(call) => self.handle_raft_call(call).await,
-            MetadataRequest::GetTopology { known } => Ok(Response::Topology(self.topology(known))),
+            MetadataRequest::GetTopology { known } => {
+                Ok(Response::Topology(self.topology_reply(known)))
+            }
             MetadataRequest::Read {
                 linearizable,
                 query,
             } => {
-                self.read_as(caller, grant_context, linearizable, &query)
+                self.run_query_for_caller(caller, grant_context, linearizable, &query)
                     .await
             }
             MetadataRequest::GrantKey { linearizable } => {
@@ -225,7 +227,9 @@ impl Service {
             | MetadataRequest::StoreVersion { .. }
             | MetadataRequest::Name { .. } => self.serve_write(caller, request).await,
             MetadataRequest::ReportTraffic(traffic) => self.record_traffic(&peer.node, traffic),
-            MetadataRequest::GatewayBeat(report) => self.gateway_beat(&peer.node, report).await,
+            MetadataRequest::GatewayBeat(report) => {
+                self.handle_gateway_heartbeat(&peer.node, report).await
+            }
             MetadataRequest::Gateways => self.gateways(),
             MetadataRequest::Network => self
                 .require_leader()
@@ -240,7 +244,7 @@ impl Service {
                 "a request for an access key was not unwrapped",
             )),
             MetadataRequest::WriteBatch(writes) => self.write_batch(caller, writes).await,
-            MetadataRequest::Resolve(names) => self.resolve(caller, names).await,
+            MetadataRequest::Resolve(names) => self.resolve_object_names(caller, names).await,
             MetadataRequest::Administer { request, command } => {
                 self.administer(request, peer.actor(), command).await
             }
@@ -322,7 +326,8 @@ impl Service {
             } => {
                 self.check_disk_owner(peer, disk)?;
                 check_list_length(chunks.len().max(doubted.len()))?;
-                self.report_bad(peer.actor(), disk, chunks, doubted).await
+                self.report_bad_pieces(peer.actor(), disk, chunks, doubted)
+                    .await
             }
             MetadataRequest::CheckRange(claim) => {
                 self.check_disk_owner(peer, claim.disk)?;
@@ -351,7 +356,7 @@ impl Service {
 
     async fn handle_raft_call(&self, call: RaftCall) -> Result<Response, RpcError> {
         let is_snapshot = matches!(call.message, RaftRequest::Snapshot(_));
-        let answering = raft::answer(&self.raft, &self.peers, call);
+        let answering = raft::handle_raft_message(&self.raft, &self.peers, call);
         if is_snapshot {
             self.backups
                 .snapshots
@@ -428,7 +433,7 @@ fn check_peer_name(peer: &wmall_transport::Peer, claimed: &str) -> Result<(), Rp
     Err(RpcError::new(ErrorCode::Denied, reason))
 }
 
-fn query_failed(error: wmall_state::QueryError) -> RpcError {
+fn query_error_to_rpc(error: wmall_state::QueryError) -> RpcError {
     match error {
         wmall_state::QueryError::Answer(error) => error,
         wmall_state::QueryError::Store(error) => store_failed(&error),

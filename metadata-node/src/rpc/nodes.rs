@@ -16,7 +16,7 @@ use wmall_state::NO_EPOCH;
 use wmall_state::command::Command;
 use wmall_transport::Target;
 
-use super::limits::{MAX_LIST, check_list_length};
+use super::limits::{MAX_LIST_LENGTH, check_list_length};
 use super::{Service, store_failed};
 
 /// Timeout for reading a data node's cluster map.
@@ -45,14 +45,18 @@ impl Service {
             return Ok(Response::Registered(registered));
         }
 
-        let replaces = match self.refuse_clone(&registration) {
+        let replaces = match self.reject_duplicate_process(&registration) {
             Err(refused) if refused.code == ErrorCode::AlreadyExists => {
                 if self
                     .liveness
                     .record_rejection(&registration.node, Instant::now())
                 {
-                    self.record_clone(by, &registration.node, Some(registration.address))
-                        .await;
+                    self.record_duplicate_process(
+                        by,
+                        &registration.node,
+                        Some(registration.address),
+                    )
+                    .await;
                 }
                 return Err(refused);
             }
@@ -125,7 +129,7 @@ impl Service {
     /// running. If the address is a host name, it can, so its heartbeats must also have stopped.
     /// Neither rule applies if the disks' start counters show that the registering process is the
     /// older of the two.
-    pub(super) fn refuse_clone(
+    pub(super) fn reject_duplicate_process(
         &self,
         registration: &Registration,
     ) -> Result<Option<[u8; 16]>, RpcError> {
@@ -160,7 +164,8 @@ impl Service {
             let gone = if is_ip {
                 Some(true)
             } else {
-                self.liveness.has_gone(node, *process, now)
+                self.liveness
+                    .has_registered_process_stopped(node, *process, now)
             };
             match gone {
                 Some(true) => return Ok(registered_process),
@@ -170,7 +175,10 @@ impl Service {
         }
 
         let (state, heard, _) = self.liveness.node_state(node, now);
-        if heard.is_none() && !same_address && !self.liveness.is_settled(&topology, now) {
+        if heard.is_none()
+            && !same_address
+            && !self.liveness.knows_state_of_all_nodes(&topology, now)
+        {
             return unsure();
         }
         if state != NodeState::Up || heard.is_none() {
@@ -183,7 +191,7 @@ impl Service {
     }
 
     /// Records a duplicate process, so that the cluster status reports it even after it has exited.
-    async fn record_clone(&self, by: Actor, node: &NodeName, address: Option<Address>) {
+    async fn record_duplicate_process(&self, by: Actor, node: &NodeName, address: Option<Address>) {
         if self
             .state
             .is_news(node, address.as_ref(), self.clock.now_ms())
@@ -228,7 +236,7 @@ impl Service {
 
     /// Rejects a process other than the one registered under the node's name. Does a linearizable read before
     /// rejecting, since this member may not have applied the latest registration.
-    async fn check_process(
+    async fn check_registered_process(
         &self,
         by: Actor,
         node: &NodeName,
@@ -243,7 +251,7 @@ impl Service {
             Some(known) if known == process => Ok(()),
             // A replaced process is still running. Its disks are not the registered ones.
             Some(_) => {
-                self.record_clone(by, node, None).await;
+                self.record_duplicate_process(by, node, None).await;
                 Err(RpcError::new(
                     ErrorCode::Unsafe,
                     format!("another process has registered under the name {node}"),
@@ -265,7 +273,7 @@ impl Service {
         heartbeat: Heartbeat,
     ) -> Result<Response, RpcError> {
         self.require_leader()?;
-        check_list_length(heartbeat.disks.len() * (MAX_LIST / MAX_DISKS_PER_NODE))?;
+        check_list_length(heartbeat.disks.len() * (MAX_LIST_LENGTH / MAX_DISKS_PER_NODE))?;
         let topology = self.state.topology();
         if !topology.nodes.contains_key(&heartbeat.node) {
             let what = format!("data node {}; it must register first", heartbeat.node);
@@ -274,7 +282,7 @@ impl Service {
 
         self.clock
             .record_report(heartbeat.node.as_str(), heartbeat.now_ms);
-        self.check_process(by, &heartbeat.node, heartbeat.process)
+        self.check_registered_process(by, &heartbeat.node, heartbeat.process)
             .await?;
 
         let disks: Vec<DiskId> = heartbeat.disks.iter().map(|d| d.disk).collect();
@@ -300,8 +308,8 @@ impl Service {
         } else {
             None
         };
-        let topology = self.topology(if changes.is_some() { u64::MAX } else { known });
-        let level = self.repairer.level();
+        let topology = self.topology_reply(if changes.is_some() { u64::MAX } else { known });
+        let level = self.repairer.capacity_level();
 
         // A full map may fill the message, so defer the commit feed to the next heartbeat, which follows
         // immediately.
@@ -330,7 +338,7 @@ impl Service {
     /// `doubted` lists pieces that the node only suspects. They count as bad if they contradict the
     /// committed chunk record. Uncommitted chunks and pieces that already have a ticket produce no
     /// Raft entry, so repeated reports cannot grow the log.
-    pub(super) async fn report_bad(
+    pub(super) async fn report_bad_pieces(
         &self,
         by: Actor,
         disk: DiskId,

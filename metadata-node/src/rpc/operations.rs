@@ -25,7 +25,7 @@ use crate::leader::new_epoch;
 use crate::rpc::Service;
 
 /// Maximum duration of a maintenance window or a mute, in milliseconds.
-const MAX_DURATION_MS: u64 = 30 * 86_400_000;
+const MAX_MAINTENANCE_OR_MUTE_MS: u64 = 30 * 86_400_000;
 
 impl Service {
     /// Runs all checks of an operation without performing it.
@@ -35,7 +35,10 @@ impl Service {
     }
 
     /// Checks an operation and converts it to a Raft command.
-    pub(crate) async fn operate(&self, operation: Operation) -> Result<Command, RpcError> {
+    pub(crate) async fn command_for_operation(
+        &self,
+        operation: Operation,
+    ) -> Result<Command, RpcError> {
         self.plan_operation(operation).await.map(Command::Operate)
     }
 
@@ -46,14 +49,14 @@ impl Service {
 
         let operate = match operation {
             Operation::Drain(place) => {
-                let disks = disks_at(&topology, &place)?;
-                self.start_job(&topology, JobKind::Drain, place.to_string(), disks, None)
+                let disks = resolve_disks(&topology, &place)?;
+                self.plan_disk_job(&topology, JobKind::Drain, place.to_string(), disks, None)
                     .await?
             }
             Operation::Replace { old, new } => self.plan_replacement(&topology, &old, &new).await?,
             Operation::Undrain(place) => Operate::Undrain {
                 what: place.to_string(),
-                disks: disks_at(&topology, &place)?,
+                disks: resolve_disks(&topology, &place)?,
             },
             Operation::Job { number, change } => Operate::ChangeJob { number, change },
             Operation::Maintenance {
@@ -62,7 +65,7 @@ impl Service {
                 force,
             } => self.plan_maintenance(&topology, node, for_ms, force)?,
             Operation::Layout(LayoutChange::Stage { disk, weight }) => Operate::StageWeight {
-                disk: disk_at(&topology, &disk)?,
+                disk: resolve_single_disk(&topology, &disk)?,
                 weight,
             },
             Operation::Layout(LayoutChange::Apply { version }) => {
@@ -78,15 +81,15 @@ impl Service {
             }
             Operation::Mute { code, for_ms } => Operate::Mute {
                 code,
-                until_ms: end_time_ms(self.clock.date_ms(), for_ms)?,
+                until_ms: end_time_ms(self.clock.user_period_start_ms(), for_ms)?,
             },
             Operation::Forget(place) => Operate::Forget {
                 what: place.to_string(),
-                disk: disk_at(&topology, &place)?,
+                disk: resolve_single_disk(&topology, &place)?,
             },
             Operation::Release(place) => Operate::Release {
                 what: place.to_string(),
-                disk: disk_at(&topology, &place)?,
+                disk: resolve_single_disk(&topology, &place)?,
             },
             Operation::RaiseFeatureLevel(level) => {
                 self.check_members_support_level(level)?;
@@ -98,7 +101,7 @@ impl Service {
 
     /// Builds the command that starts a drain or replace job. Rejects a job that could never finish, because
     /// it would leave the disks partly drained.
-    async fn start_job(
+    async fn plan_disk_job(
         &self,
         topology: &Arc<Topology>,
         kind: JobKind,
@@ -142,8 +145,8 @@ impl Service {
         old: &NodeOrDisk,
         new: &NodeOrDisk,
     ) -> Result<Operate, RpcError> {
-        let from = disk_at(topology, old)?;
-        let to = disk_at(topology, new)?;
+        let from = resolve_single_disk(topology, old)?;
+        let to = resolve_single_disk(topology, new)?;
         let refused = |reason: String| Err(RpcError::new(ErrorCode::Unsafe, reason));
         if from == to {
             return Err(RpcError::new(
@@ -180,7 +183,7 @@ impl Service {
                  disks");
         }
 
-        self.start_job(
+        self.plan_disk_job(
             topology,
             JobKind::Replace,
             format!("{old} by {new}"),
@@ -203,7 +206,7 @@ impl Service {
             return Err(RpcError::unknown_node(&node));
         }
 
-        let until_ms = end_time_ms(self.clock.date_ms(), for_ms)?;
+        let until_ms = end_time_ms(self.clock.user_period_start_ms(), for_ms)?;
         if until_ms.is_some() && !force {
             let view = self
                 .status
@@ -290,7 +293,7 @@ impl Service {
     pub(crate) async fn drain_view(&self, place: &NodeOrDisk) -> Result<DrainView, RpcError> {
         self.reads.wait().await?;
         let topology = self.state.topology();
-        let disks = disks_at(&topology, place)?;
+        let disks = resolve_disks(&topology, place)?;
 
         let DrainPreview {
             slots,
@@ -435,7 +438,7 @@ impl Service {
 /// Returns the time `for_ms` after `now_ms`. Fails if the duration is zero or too long.
 fn end_time_ms(now_ms: u64, for_ms: Option<u64>) -> Result<Option<u64>, RpcError> {
     match for_ms {
-        Some(ms) if ms == 0 || ms > MAX_DURATION_MS => Err(RpcError::new(
+        Some(ms) if ms == 0 || ms > MAX_MAINTENANCE_OR_MUTE_MS => Err(RpcError::new(
             ErrorCode::OutOfBounds,
             "the duration must be greater than zero and at most 30 days",
         )),
@@ -443,7 +446,7 @@ fn end_time_ms(now_ms: u64, for_ms: Option<u64>) -> Result<Option<u64>, RpcError
     }
 }
 
-fn disks_at(topology: &Topology, place: &NodeOrDisk) -> Result<Vec<DiskId>, RpcError> {
+fn resolve_disks(topology: &Topology, place: &NodeOrDisk) -> Result<Vec<DiskId>, RpcError> {
     if !topology.nodes.contains_key(&place.node) {
         return Err(RpcError::unknown_node(&place.node));
     }
@@ -458,8 +461,8 @@ fn disks_at(topology: &Topology, place: &NodeOrDisk) -> Result<Vec<DiskId>, RpcE
 }
 
 /// Resolves `place` to exactly one disk.
-fn disk_at(topology: &Topology, place: &NodeOrDisk) -> Result<DiskId, RpcError> {
-    match disks_at(topology, place)?.as_slice() {
+fn resolve_single_disk(topology: &Topology, place: &NodeOrDisk) -> Result<DiskId, RpcError> {
+    match resolve_disks(topology, place)?.as_slice() {
         [disk] => Ok(*disk),
         disks => {
             let reason = format!("{place} has {} disks", disks.len());

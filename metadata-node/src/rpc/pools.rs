@@ -32,10 +32,10 @@ impl Service {
 
         // The cluster map may change before the replica sets are applied. The command then fails with `Busy`,
         // which is not stored as its response, so recompute and retry under the same request id.
-        for _ in 0..MAX_ATTEMPTS {
+        for _ in 0..MAX_CREATE_POOL_ATTEMPTS {
             self.reads.wait().await?;
             let topology = self.state.topology();
-            let candidates = self.candidates(&topology);
+            let candidates = self.disks_eligible_for_pool(&topology);
 
             let salt = wmall_proto::codec::encode(&name);
             let salt = ChunkId::of(&salt).0;
@@ -71,7 +71,7 @@ impl Service {
 
     /// Returns the disks eligible for a new pool's replica sets. This includes a disk that was down and is
     /// responsive again, even before its return is recorded.
-    pub(super) fn candidates(&self, topology: &Topology) -> Vec<Candidate> {
+    pub(super) fn disks_eligible_for_pool(&self, topology: &Topology) -> Vec<Candidate> {
         let candidate = |disk: &DiskInfo| {
             let zone = topology.nodes.get(&disk.node)?.zone.clone();
             Some(Candidate {
@@ -128,4 +128,4 @@ impl Service {
 }
 
 /// Number of attempts to create a pool while the cluster map keeps changing.
-const MAX_ATTEMPTS: usize = 5;
+const MAX_CREATE_POOL_ATTEMPTS: usize = 5;

@@ -15,12 +15,12 @@ use wmall_state::command::Command;
 use wmall_transport::Replier;
 
 use super::caller::Caller;
-use super::{Service, query_failed, store_failed};
+use super::{Service, query_error_to_rpc, store_failed};
 
 impl Service {
     /// Builds the reply to `GetTopology`. It includes the cluster map only if that is newer than
     /// version `known`.
-    pub(super) fn topology(&self, known: u64) -> TopologyReply {
+    pub(super) fn topology_reply(&self, known: u64) -> TopologyReply {
         let topology = self.state.topology();
         // Only the leader tracks unresponsive nodes. Other members send `None`, and the caller keeps its own
         // list.
@@ -36,11 +36,11 @@ impl Service {
         }
     }
 
-    fn holdings(&self) -> Holdings {
+    fn disk_holdings(&self) -> Holdings {
         let topology = self.state.topology();
         let held = self.state.held_bytes();
         let silent = self.liveness.unavailable_disks(&topology, Instant::now());
-        let (tally, challenges) = self.liveness.challenges();
+        let (tally, challenges) = self.liveness.challenge_counts();
 
         let disks = topology.disks.values().map(|disk| DiskHolding {
             node: disk.node.clone(),
@@ -83,9 +83,11 @@ impl Service {
                 Some(QueryReply::WouldSucceed)
             }
             Query::Jobs => Some(QueryReply::Jobs(self.job_views().await?)),
-            Query::Holdings => Some(QueryReply::Holdings(self.holdings())),
+            Query::Holdings => Some(QueryReply::Holdings(self.disk_holdings())),
             Query::Layout => Some(QueryReply::Layout(self.layout_view().await?)),
-            Query::Stop(nodes) => Some(QueryReply::Stop(self.stop_view(nodes.clone()).await?)),
+            Query::Stop(nodes) => Some(QueryReply::Stop(
+                self.preview_stopping_nodes(nodes.clone()).await?,
+            )),
             Query::CapacityPlan(plan) => Some(QueryReply::CapacityPlan(
                 self.status.plan_capacity(plan, Instant::now())?,
             )),
@@ -126,14 +128,20 @@ impl Service {
             }
             query => self.state.query(query, &silent),
         };
-        answered.map(Response::Read).map_err(query_failed)
+        answered.map(Response::Read).map_err(query_error_to_rpc)
     }
 
     /// Returns the moves and the mirrors of the buckets that the caller may see.
-    pub(super) async fn upkeep(&self, caller: &Caller) -> Result<Response, RpcError> {
+    pub(super) async fn list_moves_and_mirrors(
+        &self,
+        caller: &Caller,
+    ) -> Result<Response, RpcError> {
         self.require_leader()?;
         self.reads.wait().await?;
-        let mut upkeep = self.status.upkeep().map_err(|e| store_failed(&e))?;
+        let mut upkeep = self
+            .status
+            .moves_and_mirrors()
+            .map_err(|e| store_failed(&e))?;
 
         let role = caller.peer.role;
         if role == Role::Viewer {
@@ -153,31 +161,32 @@ impl Service {
         Ok(Response::Read(QueryReply::Upkeep(upkeep)))
     }
 
-    pub(super) async fn insight(
+    pub(super) async fn answer_insight_query(
         &self,
         role: Role,
         query: InsightQuery,
     ) -> Result<Response, RpcError> {
         self.require_leader()?;
         let source = self.insight.clone();
-        let json = wmall_tasks::blocking(move || source.answer(&query, role)).await;
+        let json = wmall_tasks::blocking(move || source.report_as_json(&query, role)).await;
         Ok(Response::Read(QueryReply::Insight(
             json.map_err(RpcError::internal)??,
         )))
     }
 
-    async fn stop_view(&self, nodes: Vec<NodeName>) -> Result<StopView, RpcError> {
+    async fn preview_stopping_nodes(&self, nodes: Vec<NodeName>) -> Result<StopView, RpcError> {
         let status = self.status.clone();
         let members = status.links.members();
         let stops_member = members.iter().any(|member| nodes.contains(&member.node));
         let network = if stops_member {
-            status.links.measure(&status.links.nodes()).await
+            status.links.measure(&status.links.nodes_to_probe()).await
         } else {
             status.links.latest()
         };
 
-        let walking =
-            move || status.stop_view(nodes.into_iter().collect(), &network, Instant::now());
+        let walking = move || {
+            status.preview_stopping_nodes(nodes.into_iter().collect(), &network, Instant::now())
+        };
         wmall_tasks::blocking(walking)
             .await
             .map_err(RpcError::internal)?
@@ -195,7 +204,7 @@ impl Service {
     /// Writes a snapshot of the current metadata to a file and streams it to the caller. Returns `true` if
     /// all of it was sent.
     pub(super) async fn send_snapshot(&self, by: Actor, local: bool, mut replier: Replier) -> bool {
-        let file = match self.record_snapshot(by, local).await {
+        let file = match self.audit_snapshot_download(by, local).await {
             Ok(()) => {
                 replier
                     .reporting(
@@ -217,7 +226,11 @@ impl Service {
 
     /// Records a snapshot download in the audit log. A `local` snapshot is allowed without an audit entry if
     /// there is no working leader.
-    pub(super) async fn record_snapshot(&self, by: Actor, local: bool) -> Result<(), RpcError> {
+    pub(super) async fn audit_snapshot_download(
+        &self,
+        by: Actor,
+        local: bool,
+    ) -> Result<(), RpcError> {
         let act = Command::Note {
             act: "meta snapshot save".into(),
         };

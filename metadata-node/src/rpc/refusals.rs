@@ -9,7 +9,7 @@ use wmall_proto::identity::Actor;
 /// Minimum interval between two recorded denials of one principal.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of denials recorded per interval, across all principals.
-const MAX_PER_INTERVAL: usize = 10;
+const MAX_AUDITED_DENIALS_PER_INTERVAL: usize = 10;
 
 /// The denials that were recorded within the last interval.
 #[derive(Default)]
@@ -24,7 +24,9 @@ impl DenialLimiter {
             .is_some()
         {}
 
-        if recorded.len() >= MAX_PER_INTERVAL || recorded.iter().any(|(known, _)| known == by) {
+        if recorded.len() >= MAX_AUDITED_DENIALS_PER_INTERVAL
+            || recorded.iter().any(|(known, _)| known == by)
+        {
             return false;
         }
 
@@ -57,7 +59,7 @@ mod tests {
         assert_eq!(noted, [true, false, false, true]);
 
         let others = (0..20).filter(|n| admit(format!("other-{n}"), 61)).count();
-        assert_eq!(others, MAX_PER_INTERVAL - 1);
+        assert_eq!(others, MAX_AUDITED_DENIALS_PER_INTERVAL - 1);
         assert!(admit("late".into(), 121));
     }
 }

@@ -7,7 +7,7 @@ use wmall_proto::versions::{ObjectLock, VersionChange, VersionRef};
 use wmall_proto::{BucketName, RpcError};
 
 use super::caller::{Caller, Credential};
-use super::{Service, query_failed, store_failed};
+use super::{Service, query_error_to_rpc, store_failed};
 
 /// The permission that a bucket right must grant to allow a request.
 enum RequiredRight<'a> {
@@ -126,7 +126,7 @@ fn right_for_request(request: &MetadataRequest) -> Option<(&BucketName, Required
 impl Service {
     /// Returns whether the bucket's rights allow the request. Fails with `NotFound` if the bucket
     /// does not exist, as S3 does.
-    pub(super) fn has_right(
+    pub(super) fn is_allowed_by_bucket_right(
         &self,
         caller: &Caller,
         request: &MetadataRequest,
@@ -136,7 +136,7 @@ impl Service {
         };
 
         // Called only to fail if the bucket does not exist.
-        self.state.is_public(bucket).map_err(query_failed)?;
+        self.state.is_public(bucket).map_err(query_error_to_rpc)?;
         let mut rights = self
             .state
             .rights(bucket, caller.key_user())

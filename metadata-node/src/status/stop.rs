@@ -11,11 +11,11 @@ use wmall_proto::topology::NodeInfo;
 use wmall_proto::{DiskId, ErrorCode, NodeName, RpcError};
 
 use super::StatusSource;
-use crate::leader::refusing_groups;
+use crate::leader::count_groups_without_write_quorum;
 
 /// Milliseconds since its last response within which a member counts as running. A running member responds to
 /// the leader at least once a second.
-const ANSWERS_WITHIN_MS: u64 = 2_000;
+const MAX_RUNNING_MEMBER_SILENCE_MS: u64 = 2_000;
 
 /// Builds the error for a stop that is unsafe because of broken network links.
 fn broken_links_error(harm: &str, links: &str) -> RpcError {
@@ -54,7 +54,7 @@ impl StatusSource {
 
     /// Predicts the effect of stopping the given nodes and gateways. Fails if the remaining metadata
     /// nodes would have no quorum, since all reads and writes would then stop.
-    pub(crate) fn stop_view(
+    pub(crate) fn preview_stopping_nodes(
         &self,
         stopped: BTreeSet<NodeName>,
         network: &NetworkStatus,
@@ -82,7 +82,8 @@ impl StatusSource {
             // A low `silent_ms` does not prove that the member is running: if it has never
             // responded, its silence is counted only from this leader's election. So also require a
             // report from it.
-            let answers = member.facts.is_some() && member.silent_ms <= ANSWERS_WITHIN_MS;
+            let answers =
+                member.facts.is_some() && member.silent_ms <= MAX_RUNNING_MEMBER_SILENCE_MS;
             let follows = member.behind.is_some_and(|behind| behind <= MEMBER_BEHIND);
             voters.contains(&member.id) && answers && follows && !is_stopped
         };
@@ -138,7 +139,8 @@ impl StatusSource {
         now: Instant,
     ) -> Option<String> {
         let topology = self.state.topology();
-        let writable = self.writable_disks(&self.nodes(&topology, &self.state.counters().1, now));
+        let writable =
+            self.writable_disks(&self.node_statuses(&topology, &self.state.counters().1, now));
 
         let zone_of = |name: &str| Some(&topology.nodes.get(&name.parse::<NodeName>().ok()?)?.zone);
         let broken = network.links.iter().filter(|link| link.path.is_none());
@@ -153,7 +155,7 @@ impl StatusSource {
                 .iter()
                 .copied()
                 .filter(|disk| topology.node_of(*disk).is_some_and(is_reached));
-            refusing_groups(&topology, &disks.collect())
+            count_groups_without_write_quorum(&topology, &disks.collect())
         };
 
         let harmed = cuts
@@ -184,10 +186,10 @@ impl StatusSource {
             .filter(|d| topology.nodes.get(&d.node).is_some_and(is_away));
         let away: HashSet<DiskId> = away.map(|disk| disk.id).collect();
 
-        let nodes = self.nodes(&topology, &counters, now);
+        let nodes = self.node_statuses(&topology, &counters, now);
         let writable = self.writable_disks(&nodes);
         let still_writable = writable.difference(&away).copied().collect();
-        let groups = |taking| refusing_groups(&topology, taking);
+        let groups = |taking| count_groups_without_write_quorum(&topology, taking);
 
         let silent = self.liveness.unavailable_disks(&topology, now);
         let mut without = silent.clone();

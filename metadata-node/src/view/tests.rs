@@ -166,10 +166,10 @@ async fn member_restarts_after_crash_during_install() {
     };
     expected.check("nothing has come", folder, false, OWN_LAST_INDEX);
 
-    fs::write(snapshots.receiving(), &sent[..sent.len() / 2]).unwrap();
+    fs::write(snapshots.incoming_snapshot_path(), &sent[..sent.len() / 2]).unwrap();
     expected.check("half of it is received", folder, false, OWN_LAST_INDEX);
 
-    fs::write(snapshots.receiving(), &sent).unwrap();
+    fs::write(snapshots.incoming_snapshot_path(), &sent).unwrap();
     fs::write(snapshots.folder().join("accepting.new"), &sent).unwrap();
     expected.check(
         "it is copied and has no name",
@@ -179,7 +179,7 @@ async fn member_restarts_after_crash_during_install() {
     );
 
     let path = snapshots
-        .accept(&mut File::open(snapshots.receiving()).unwrap())
+        .publish_received_snapshot(&mut File::open(snapshots.incoming_snapshot_path()).unwrap())
         .unwrap();
     expected.check("it has its name", folder, false, OWN_LAST_INDEX);
 
@@ -235,7 +235,9 @@ async fn database_behind_log_is_rebuilt_from_snapshot() {
     apply(&own, OWN_LAST_INDEX);
     own.flush();
 
-    snapshots.accept(&mut File::open(sent).unwrap()).unwrap();
+    snapshots
+        .publish_received_snapshot(&mut File::open(sent).unwrap())
+        .unwrap();
     log.purge(entry(INSTALLED).0).await.unwrap();
 
     let expected = ExpectedStates {

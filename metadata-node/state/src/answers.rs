@@ -4,7 +4,7 @@
 //! Raft entry. Those for requests created before `Counters::answers_from_ms` are evicted. Such a request is
 //! rejected without effect, because an earlier attempt may have succeeded.
 //!
-//! That cutoff advances with the cluster clock, and sooner when the cache exceeds [`MAX_BYTES`]. It never
+//! That cutoff advances with the cluster clock, and sooner when the cache exceeds [`MAX_CACHE_BYTES`]. It never
 //! enters the last [`MIN_CACHE_AGE_MS`], so that one writer with large responses cannot cause other callers' first
 //! attempts to expire. If the cache is still full, new requests are rejected as busy.
 
@@ -18,7 +18,7 @@ use wmall_proto::{ErrorCode, RequestId, RpcError};
 use crate::clock::Clock;
 
 /// Memory budget of the response cache, in bytes.
-const MAX_BYTES: usize = 64 << 20;
+const MAX_CACHE_BYTES: usize = 64 << 20;
 /// Operators may exceed the budget by `1 / OPERATOR_RESERVE_DIVISOR` of it, so that they can revoke a principal that fills the
 /// cache.
 const OPERATOR_RESERVE_DIVISOR: usize = 8;
@@ -26,10 +26,10 @@ const OPERATOR_RESERVE_DIVISOR: usize = 8;
 /// and the lag of the caller's clock.
 const MIN_CACHE_AGE_MS: u64 = 15_000;
 /// Estimated memory overhead per cached response, in bytes: key, map nodes and allocation.
-const OVERHEAD: usize = 96;
+const OVERHEAD_BYTES_PER_RESPONSE: usize = 96;
 /// The fixed cost of a cached error, in bytes. All members must agree on whether the cache is full,
 /// so the cost cannot depend on a message's wording, which differs between releases.
-const ERROR_BYTES: usize = 1024;
+const CACHED_ERROR_COST_BYTES: usize = 1024;
 
 /// Stored form of the encoded responses of one Raft entry.
 pub(crate) type AnswerPage = Vec<(RequestId, Vec<u8>)>;
@@ -45,9 +45,9 @@ impl CachedResponse {
     fn cost(&self, level: u32) -> usize {
         // The first byte is the variant of the encoded `Result`.
         let is_error = self.answer.first() == Some(&1);
-        OVERHEAD
+        OVERHEAD_BYTES_PER_RESPONSE
             + if is_error && level >= FIXED_ERROR_COST {
-                ERROR_BYTES
+                CACHED_ERROR_COST_BYTES
             } else {
                 self.answer.len()
             }
@@ -62,7 +62,7 @@ pub(crate) struct ResponseCache {
     /// Total bytes charged for the cached responses if errors count at their actual length, as they
     /// do below feature level [`FIXED_ERROR_COST`].
     legacy_bytes: usize,
-    /// Total bytes charged for the cached responses if every error counts as `ERROR_BYTES`.
+    /// Total bytes charged for the cached responses if every error counts as `CACHED_ERROR_COST_BYTES`.
     bytes: usize,
     max_bytes: usize,
     min_age_ms: u64,
@@ -75,7 +75,7 @@ impl Default for ResponseCache {
             pages: BTreeMap::new(),
             legacy_bytes: 0,
             bytes: 0,
-            max_bytes: MAX_BYTES,
+            max_bytes: MAX_CACHE_BYTES,
             min_age_ms: MIN_CACHE_AGE_MS,
         }
     }
@@ -117,7 +117,7 @@ impl ResponseCache {
         emptied_pages
     }
 
-    fn used(&self, level: u32) -> usize {
+    fn used_bytes(&self, level: u32) -> usize {
         if level >= FIXED_ERROR_COST {
             self.bytes
         } else {
@@ -133,13 +133,13 @@ impl ResponseCache {
             0
         };
 
-        if self.used(level) <= self.max_bytes + reserve {
+        if self.used_bytes(level) <= self.max_bytes + reserve {
             return Ok(());
         }
 
         let reason = format!(
             "the cache of responses to recent requests is full ({} bytes)",
-            self.used(level)
+            self.used_bytes(level)
         );
         Err(RpcError::new(ErrorCode::Busy, reason).hint("try again in a few seconds"))
     }
@@ -149,7 +149,7 @@ impl ResponseCache {
     pub(crate) fn eviction_cutoff(&self, now_ms: u64, level: u32) -> Option<u64> {
         let spared_from_ms = now_ms.saturating_sub(self.min_age_ms);
         let mut over = self
-            .used(level)
+            .used_bytes(level)
             .checked_sub(self.max_bytes)
             .filter(|over| *over > 0)?;
 

@@ -9,7 +9,7 @@ use crate::answers::{AnswerPage, cache_cutoff_ms, check_request_age};
 use crate::audit_log::audit_text;
 use crate::clock::Clock;
 use crate::command::{Batch, Command};
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::position::{LogId, Membership, StoredMembership};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
@@ -64,9 +64,9 @@ impl<'a> Context<'a> {
                     .values()
                     .filter_map(|member| NodeName::new(member.name.as_str()).ok())
                 {
-                    self.record_holder(Role::Metadata, &name)?;
+                    self.record_known_principal(Role::Metadata, &name)?;
                 }
-                self.txn.keep();
+                self.txn.keep_command_writes();
 
                 self.derived.applied.membership = StoredMembership {
                     log_id: Some(log_id),
@@ -131,14 +131,14 @@ impl<'a> Context<'a> {
             let act = item.by.as_ref().and_then(|_| audit_text(&item.command));
             let answer: Result<Response, RpcError> = match self.execute(item.command) {
                 Ok(response) => {
-                    self.txn.keep();
+                    self.txn.keep_command_writes();
                     Ok(response)
                 }
                 Err(refusal) => {
-                    self.txn.discard();
+                    self.txn.discard_command_writes();
                     match refusal {
-                        Refusal::Store(error) => return Err(error),
-                        Refusal::Answer(error) => Err(error),
+                        CommandError::Store(error) => return Err(error),
+                        CommandError::Answer(error) => Err(error),
                     }
                 }
             };
@@ -149,10 +149,10 @@ impl<'a> Context<'a> {
                     _ => act,
                 };
                 if let Some(by) = &item.by {
-                    self.record_holder(by.role, &by.name)?;
+                    self.record_known_principal(by.role, &by.name)?;
                 }
                 self.append_audit_record(item.by, act, answer.as_ref().err().map(|e| e.code));
-                self.txn.keep();
+                self.txn.keep_command_writes();
             }
 
             // Transient errors are not cached: the command changed nothing, so a retry can run it again.
@@ -167,8 +167,9 @@ impl<'a> Context<'a> {
 
         self.flush_expiry_events(before_ms)?;
         if !cache_page.is_empty() {
-            self.txn.put(keys::answers(self.index), &cache_page);
-            self.txn.keep();
+            self.txn
+                .put(keys::cached_responses_key(self.index), &cache_page);
+            self.txn.keep_command_writes();
         }
         self.evict_over_budget();
         Ok(answers)
@@ -190,9 +191,9 @@ impl<'a> Context<'a> {
         let counters = &mut self.derived.counters;
         counters.answers_from_ms = counters.answers_from_ms.max(from_ms);
         for index in self.derived.answers.evict_before(counters.answers_from_ms) {
-            self.txn.remove(keys::answers(index));
+            self.txn.remove(keys::cached_responses_key(index));
         }
-        self.txn.keep();
+        self.txn.keep_command_writes();
     }
 
     fn execute(&mut self, command: Command) -> Outcome {
@@ -203,16 +204,17 @@ impl<'a> Context<'a> {
             command,
             Command::SetScopes(_) | Command::Revoke { .. } | Command::RemoveKey(_)
         ) {
-            self.void_grants()?;
+            self.invalidate_read_grants()?;
         }
 
         match command {
-            Command::SetGrants(is_enforced) => self.set_grants(is_enforced),
-            Command::Upkeep(command) => self.upkeep(command),
+            Command::SetGrants(is_enforced) => self.set_grant_enforcement(is_enforced),
+            Command::Upkeep(command) => self.apply_upkeep_command(command),
             Command::AdvanceMove(number, cursor) => self.advance_move(number, cursor),
             Command::ExpireObjects(bucket, names) => self.expire_objects(&bucket, &names),
             Command::ImportKey(key, unused, imported) => {
-                self.txn.put(keys::imported_key(&key.id), &imported);
+                self.txn
+                    .put(keys::imported_key_record_key(&key.id), &imported);
                 self.create_key(key, unused)
             }
             Command::AllowAccess => self.allow_access(),
@@ -227,8 +229,8 @@ impl<'a> Context<'a> {
             } => self.create_pool(name, scheme, pg_bits, rows, based_on),
             Command::CreateBucket { name, pool, rules } => self.create_bucket(name, &pool, rules),
             Command::ChangeBucket { name, change } => self.change_bucket(&name, &change),
-            Command::Name(command) => self.change_name(command),
-            Command::Expire(items) => self.expire(items),
+            Command::Name(command) => self.apply_name_command(command),
+            Command::Expire(items) => self.remove_expired_items(items),
             Command::DeleteChunks(chunks) => self.delete_chunks(&chunks),
             Command::FenceUploads { before_ms } => self.fence_uploads(before_ms),
             Command::DropParts(parts) => self.drop_parts(&parts),
@@ -246,7 +248,7 @@ impl<'a> Context<'a> {
             Command::StoreVersion(file, chunks, annotation, properties) => {
                 self.commit_version(file, chunks, annotation, *properties)
             }
-            Command::Configure(bucket, setting) => self.configure(&bucket, setting),
+            Command::Configure(bucket, setting) => self.apply_bucket_setting(&bucket, setting),
             Command::CreateKey(key, secret) => self.create_key(key, secret),
             Command::RemoveKey(id) => self.remove_key(&id),
             Command::SetGateway(name, is_running) => self.set_gateway(&name, is_running),
@@ -268,8 +270,8 @@ impl<'a> Context<'a> {
                 clean,
                 as_of,
             } => self.close_tickets(disk, incarnation, &pieces, &clean, as_of),
-            Command::ReportBad { disk, chunks } => self.report_bad(disk, &chunks),
-            Command::RecordClone { node, address } => self.record_clone(node, address),
+            Command::ReportBad { disk, chunks } => self.open_tickets_for_bad_pieces(disk, &chunks),
+            Command::RecordClone { node, address } => self.record_duplicate_process(node, address),
             Command::CreateToken(token) => self.create_token(token),
             Command::DropToken(id) => self.drop_token(id),
             Command::UseToken { id, name, key } => self.use_token(id, name, key),
@@ -283,7 +285,7 @@ impl<'a> Context<'a> {
                 moving,
             } => self.record_conditions(level, ratio_ppm, halted, moving),
             Command::RecordDisks { down, back } => self.record_disks(&down, &back),
-            Command::Operate(operate) => self.operate(operate),
+            Command::Operate(operate) => self.apply_admin_operation(operate),
             Command::RecordHistory(record) => self.record_history(&record),
             Command::RecordUsage(sample) => self.record_usage(sample),
             Command::Quarantine {
@@ -309,7 +311,7 @@ impl<'a> Context<'a> {
 }
 
 /// Returns the placement groups in which `disk` has a slot.
-pub(crate) fn groups_of(topology: &Topology, disk: DiskId) -> Vec<PgKey> {
+pub(crate) fn placement_groups_of_disk(topology: &Topology, disk: DiskId) -> Vec<PgKey> {
     let mut groups = Vec::new();
     for (&pool, table) in &topology.pools {
         for (number, row) in table.rows.iter().enumerate() {

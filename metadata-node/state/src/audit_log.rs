@@ -37,7 +37,7 @@ impl Context<'_> {
         };
 
         counters.last_act = record.hash();
-        self.txn.put(keys::audit_record(record.number), &record);
+        self.txn.put(keys::audit_record_key(record.number), &record);
     }
 }
 

@@ -16,24 +16,24 @@ use crate::txn::Txn;
 
 /// Why a command failed: a database error, which stops the process, or a rejection, which is returned to the
 /// caller.
-pub(crate) enum Refusal {
+pub(crate) enum CommandError {
     Store(StoreError),
     Answer(RpcError),
 }
 
-impl From<StoreError> for Refusal {
+impl From<StoreError> for CommandError {
     fn from(error: StoreError) -> Self {
         Self::Store(error)
     }
 }
 
-impl From<RpcError> for Refusal {
+impl From<RpcError> for CommandError {
     fn from(error: RpcError) -> Self {
         Self::Answer(error)
     }
 }
 
-pub(crate) type Outcome = Result<Response, Refusal>;
+pub(crate) type Outcome = Result<Response, CommandError>;
 
 /// The state that a command reads and modifies. A handler must validate before it modifies `derived`, because
 /// a rejection rolls back only the writes to `txn`.
@@ -65,7 +65,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    pub(crate) fn has_level(&self, level: u32) -> bool {
+    pub(crate) fn has_feature_level(&self, level: u32) -> bool {
         self.derived.counters.feature_level >= level
     }
 
@@ -76,7 +76,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the end of a period that starts now. A period of zero has already ended.
-    pub(crate) fn end_of(&self, period_ms: u64) -> u64 {
+    pub(crate) fn period_end_ms(&self, period_ms: u64) -> u64 {
         match period_ms {
             0 => self.now_ms,
             _ => self.date_ms().saturating_add(period_ms),
@@ -84,7 +84,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns a placement group's replica set for modification, and bumps the cluster map version.
-    pub(crate) fn change_row(&mut self, (pool, pg): PgKey) -> Option<&mut PgRow> {
+    pub(crate) fn replica_set_mut(&mut self, (pool, pg): PgKey) -> Option<&mut PgRow> {
         let table = self
             .change_topology(ChangedPart::Row((pool, pg)))
             .pools
@@ -106,7 +106,7 @@ impl<'a> Context<'a> {
 
     /// Sets or clears the dirty mark of the disk's slot in a placement group.
     pub(crate) fn set_dirty(&mut self, group: PgKey, disk: DiskId, at: Option<u64>) {
-        let Some(row) = self.change_row(group) else {
+        let Some(row) = self.replica_set_mut(group) else {
             return;
         };
         let Some(slot) = row.slot_of(disk) else {
@@ -123,22 +123,22 @@ impl<'a> Context<'a> {
         }
 
         let row = row.clone();
-        self.txn.put(keys::row(group.0, group.1), &row);
+        self.txn.put(keys::replica_set_key(group.0, group.1), &row);
     }
 
     /// Returns all writes as one batch, together with the log position and the counters.
     pub(crate) fn finish(mut self) -> wmall_kv::Changes {
         let applied = serde_json::to_vec(&self.derived.applied).unwrap_or_default();
         let counters = codec::encode(&self.derived.counters);
-        self.txn.keep();
+        self.txn.keep_command_writes();
         let mut changes = self.txn.into_changes();
-        changes.insert(keys::APPLIED.to_vec(), Some(applied));
-        changes.insert(keys::COUNTERS.to_vec(), Some(counters));
+        changes.insert(keys::APPLIED_POSITION_KEY.to_vec(), Some(applied));
+        changes.insert(keys::COUNTERS_KEY.to_vec(), Some(counters));
         changes
     }
 }
 
 /// Builds an `AlreadyExists` error for `what`, such as "a bucket named b".
-pub(crate) fn exists(what: String) -> RpcError {
+pub(crate) fn already_exists_error(what: String) -> RpcError {
     RpcError::new(ErrorCode::AlreadyExists, format!("{what} already exists"))
 }

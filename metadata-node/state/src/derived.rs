@@ -21,7 +21,7 @@ use crate::feed::FeedRing;
 use crate::recent::RecentDeltas;
 use crate::starts::NodeStarts;
 use crate::txn::{decode, for_each_pair};
-use crate::waiting::WaitingParts;
+use crate::waiting::StagedPartUsage;
 use crate::{Applied, keys};
 
 /// Exact counters and other small values that commands update. Stored as one record.
@@ -129,7 +129,7 @@ pub struct Derived {
     /// Usage samples, oldest first.
     pub(crate) samples: VecDeque<UsageSample>,
     /// Totals of the staged parts whose files are not committed yet.
-    pub(crate) waiting: WaitingParts,
+    pub(crate) waiting: StagedPartUsage,
 }
 
 impl Derived {
@@ -151,30 +151,30 @@ impl Derived {
             draft: self.draft.clone(),
             mutes: self.mutes.clone(),
             samples: VecDeque::new(),
-            waiting: WaitingParts::default(),
+            waiting: StagedPartUsage::default(),
         }
     }
 
     pub(crate) fn load(store: &dyn Store) -> Result<Self, StoreError> {
-        let applied = match store.get(keys::APPLIED)? {
+        let applied = match store.get(keys::APPLIED_POSITION_KEY)? {
             Some(bytes) => serde_json::from_slice(&bytes)
                 .map_err(|e| StoreError(format!("the stored Raft log position is corrupt: {e}")))?,
             None => Applied::default(),
         };
         let counters: Counters = store
-            .get(keys::COUNTERS)?
+            .get(keys::COUNTERS_KEY)?
             .map(|b| decode(&b))
             .transpose()?
             .unwrap_or_default();
 
         let mut groups = BTreeMap::new();
-        for_each_pair(store, keys::GROUP_COUNTS, |key, value| {
+        for_each_pair(store, keys::GROUP_CHUNK_COUNTS_PREFIX, |key, value| {
             groups.extend(keys::parse_group(key).zip(Some(decode::<u64>(value)?)));
             Ok(())
         })?;
 
         let mut answers = ResponseCache::default();
-        for_each_pair(store, keys::ANSWERS, |key, value| {
+        for_each_pair(store, keys::CACHED_RESPONSES_PREFIX, |key, value| {
             let index = key
                 .get(1..)
                 .and_then(|k| k.first_chunk())
@@ -193,7 +193,7 @@ impl Derived {
         let topology = Arc::new(topology);
 
         let mut tickets = BTreeMap::new();
-        for_each_pair(store, keys::TICKETS, |key, _| {
+        for_each_pair(store, keys::TICKETS_PREFIX, |key, _| {
             if let Some((disk, pool, chunk)) = keys::parse_ticket(key)
                 && let Some((pg, _)) = topology.row_of(pool, &chunk)
             {
@@ -203,14 +203,14 @@ impl Derived {
         })?;
 
         let mut join_tokens = BTreeMap::new();
-        for_each_pair(store, keys::TOKENS, |_, value| {
+        for_each_pair(store, keys::TOKENS_PREFIX, |_, value| {
             let token: TokenRecord = decode(value)?;
             join_tokens.insert(token.id, token);
             Ok(())
         })?;
 
         let mut starts = BTreeMap::new();
-        for_each_pair(store, keys::STARTS, |key, value| {
+        for_each_pair(store, keys::NODE_STARTS_PREFIX, |key, value| {
             let node = keys::parse_starts(key).ok_or_else(|| {
                 StoreError("a data node's start record has an invalid node name".into())
             })?;
@@ -234,32 +234,32 @@ impl Derived {
             starts,
             jobs: BTreeMap::new(),
             draft: store
-                .get(keys::LAYOUT_DRAFT)?
+                .get(keys::LAYOUT_DRAFT_KEY)?
                 .map(|b| decode(&b))
                 .transpose()?
                 .unwrap_or_default(),
             mutes: BTreeMap::new(),
             samples: VecDeque::new(),
-            waiting: WaitingParts::load(store)?,
+            waiting: StagedPartUsage::load(store)?,
         };
-        derived.load_operations(store)?;
+        derived.load_jobs_mutes_and_samples(store)?;
         Ok(derived)
     }
 
-    fn load_operations(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        for_each_pair(store, keys::JOBS, |_, value| {
+    fn load_jobs_mutes_and_samples(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        for_each_pair(store, keys::JOBS_PREFIX, |_, value| {
             let job: Job = decode(value)?;
             self.jobs.insert(job.number, job);
             Ok(())
         })?;
 
-        for_each_pair(store, keys::MUTES, |_, value| {
+        for_each_pair(store, keys::MUTES_PREFIX, |_, value| {
             let mute: Mute = decode(value)?;
             self.mutes.insert(mute.code.clone(), mute);
             Ok(())
         })?;
 
-        for_each_pair(store, keys::USAGE, |_, value| {
+        for_each_pair(store, keys::USAGE_SAMPLES_PREFIX, |_, value| {
             self.samples.push_back(decode(value)?);
             Ok(())
         })
@@ -277,7 +277,7 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         ..Topology::empty()
     };
 
-    for_each_pair(store, keys::POOLS, |_, value| {
+    for_each_pair(store, keys::POOLS_PREFIX, |_, value| {
         let pool: Pool = decode(value)?;
         topology.pools.insert(
             pool.id,
@@ -289,7 +289,7 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         Ok(())
     })?;
 
-    for_each_pair(store, keys::ROWS, |key, value| {
+    for_each_pair(store, keys::REPLICA_SETS_PREFIX, |key, value| {
         let row: PgRow = decode(value)?;
         if let Some((pool, PgId(number))) = keys::parse_group(key)
             && let Some(table) = topology.pools.get_mut(&pool)
@@ -300,19 +300,19 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         Ok(())
     })?;
 
-    for_each_pair(store, keys::DISKS, |_, value| {
+    for_each_pair(store, keys::DISKS_PREFIX, |_, value| {
         let disk: DiskInfo = decode(value)?;
         topology.disks.insert(disk.id, disk);
         Ok(())
     })?;
 
-    for_each_pair(store, keys::NODES, |_, value| {
+    for_each_pair(store, keys::NODES_PREFIX, |_, value| {
         let node: NodeInfo = decode(value)?;
         topology.nodes.insert(node.name.clone(), node);
         Ok(())
     })?;
 
-    for_each_pair(store, keys::REVOKED, |_, value| {
+    for_each_pair(store, keys::REVOCATIONS_PREFIX, |_, value| {
         topology.revoked.push(decode::<Revocation>(value)?);
         Ok(())
     })?;

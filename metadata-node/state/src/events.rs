@@ -55,7 +55,7 @@ fn rate_limit_event(
 
 impl Context<'_> {
     /// Appends an event to the log, and prunes the oldest one if the log is full.
-    pub(crate) fn emit(&mut self, what: EventKind) {
+    pub(crate) fn emit_event(&mut self, what: EventKind) {
         let at_ms = self.date_ms();
         let counters = &mut self.derived.counters;
         counters.events += 1;
@@ -66,9 +66,9 @@ impl Context<'_> {
         };
 
         if let Some(old) = event.number.checked_sub(MAX_EVENTS).filter(|n| *n > 0) {
-            self.txn.remove(keys::event(old));
+            self.txn.remove(keys::event_key(old));
         }
-        self.txn.put(keys::event(event.number), &event);
+        self.txn.put(keys::event_key(event.number), &event);
     }
 
     /// Adds the objects that a bucket's rules have expired to the pending totals, and logs the
@@ -79,8 +79,10 @@ impl Context<'_> {
         bucket: &str,
         sizes_by_rule: BTreeMap<&str, Vec<u64>>,
     ) -> Result<(), StoreError> {
-        let mut pending: BTreeMap<(String, String), PendingExpiry> =
-            self.txn.get(keys::PENDING_EXPIRIES)?.unwrap_or_default();
+        let mut pending: BTreeMap<(String, String), PendingExpiry> = self
+            .txn
+            .get(keys::PENDING_EXPIRIES_KEY)?
+            .unwrap_or_default();
         for (rule, sizes) in sizes_by_rule {
             let sum = pending.entry((bucket.into(), rule.into())).or_default();
             sum.objects += sizes.len() as u64;
@@ -92,7 +94,7 @@ impl Context<'_> {
             if sum.due_ms <= self.now_ms {
                 let PendingExpiry { objects, bytes, .. } = std::mem::take(sum);
                 sum.due_ms = self.now_ms + EVENT_INTERVAL_MS;
-                self.emit(EventKind::ObjectsExpired {
+                self.emit_event(EventKind::ObjectsExpired {
                     bucket: bucket.clone(),
                     rule: rule.clone(),
                     objects,
@@ -100,7 +102,8 @@ impl Context<'_> {
                 });
             }
         }
-        self.txn.set(keys::PENDING_EXPIRIES.to_vec(), &pending)
+        self.txn
+            .put_or_remove_default(keys::PENDING_EXPIRIES_KEY.to_vec(), &pending)
     }
 
     /// Logs the expiry totals that are due, if the clock has entered a new minute since
@@ -108,7 +111,7 @@ impl Context<'_> {
     pub(crate) fn flush_expiry_events(&mut self, before_ms: u64) -> Result<(), StoreError> {
         if before_ms / EVENT_INTERVAL_MS != self.now_ms / EVENT_INTERVAL_MS {
             self.emit_expiries("", BTreeMap::new())?;
-            self.txn.keep();
+            self.txn.keep_command_writes();
         }
         Ok(())
     }
@@ -121,7 +124,7 @@ impl Context<'_> {
             rate_limit_event(moves.get(&reason).copied(), slots, self.now_ms);
         moves.insert(reason, limiter);
         if let Some(slots) = to_report {
-            self.emit(EventKind::SlotsMove {
+            self.emit_event(EventKind::SlotsMove {
                 reason: reason.as_str().into(),
                 slots,
             });
@@ -135,7 +138,7 @@ impl Context<'_> {
         let (limiter, to_report) = rate_limit_event(bad.get(&disk).copied(), pieces, self.now_ms);
         bad.insert(disk, limiter);
         if let Some(pieces) = to_report.filter(|pieces| *pieces > 0) {
-            self.emit(EventKind::PiecesBad { disk, pieces });
+            self.emit_event(EventKind::PiecesBad { disk, pieces });
         }
     }
 
@@ -158,7 +161,7 @@ impl Context<'_> {
     }
 
     /// Counts a completed slot move to `disk`, for a later `MovesArrived` event.
-    pub(crate) fn record_arrival(&mut self, disk: DiskId) {
+    pub(crate) fn count_completed_move(&mut self, disk: DiskId) {
         *self.derived.counters.moves.arrived.entry(disk).or_default() += 1;
     }
 
@@ -170,13 +173,13 @@ impl Context<'_> {
         } = std::mem::take(&mut self.derived.counters.moves);
 
         for (reason, (_, slots)) in since_line.into_iter().filter(|(_, (_, slots))| *slots > 0) {
-            self.emit(EventKind::SlotsMove {
+            self.emit_event(EventKind::SlotsMove {
                 reason: reason.as_str().into(),
                 slots,
             });
         }
         for (disk, slots) in arrived {
-            self.emit(EventKind::MovesArrived { disk, slots });
+            self.emit_event(EventKind::MovesArrived { disk, slots });
         }
     }
 
@@ -202,11 +205,13 @@ impl Context<'_> {
         counters.halted = halted.is_some();
 
         if level_before != level {
-            self.emit(EventKind::Capacity { level, ratio_ppm });
+            self.emit_event(EventKind::Capacity { level, ratio_ppm });
         }
         match halted {
-            Some((disks, of)) if !halted_before => self.emit(EventKind::RepairHalted { disks, of }),
-            None if halted_before => self.emit(EventKind::RepairResumed),
+            Some((disks, of)) if !halted_before => {
+                self.emit_event(EventKind::RepairHalted { disks, of })
+            }
+            None if halted_before => self.emit_event(EventKind::RepairResumed),
             _ => {}
         }
         Ok(Response::Done)

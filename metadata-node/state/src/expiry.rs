@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use wmall_kv::StoreError;
-use wmall_proto::copies::PassTimes;
+use wmall_proto::copies::MirrorPassStartTimes;
 use wmall_proto::file::{ObjectRecord, TrashRecord};
 use wmall_proto::health::MirrorStatus;
 use wmall_proto::lifecycle::{self, Candidate, LifecycleRule, RuleVersions, Standing};
 use wmall_proto::pool::Bucket;
-use wmall_proto::release::GUARDED_EXPIRY;
+use wmall_proto::release::MIRROR_AWARE_EXPIRY_LEVEL;
 use wmall_proto::versions::{Expiry, Tags, VersionId};
 use wmall_proto::{BucketName, ObjectName};
 
@@ -30,7 +30,7 @@ pub(crate) struct SlowestMirror {
 impl SlowestMirror {
     /// Returns whether the mirror may not have copied the candidate yet, because its content was
     /// written at or after the start of the mirror's last complete pass.
-    pub(crate) fn may_lack(&self, candidate: &Candidate<'_>) -> bool {
+    pub(crate) fn may_not_have_copied(&self, candidate: &Candidate<'_>) -> bool {
         candidate.size.is_some() && candidate.written_ms >= self.complete_ms
     }
 }
@@ -39,23 +39,26 @@ impl Txn<'_> {
     pub(crate) fn mirror_passes(
         &self,
         bucket: &BucketName,
-    ) -> Result<BTreeMap<String, PassTimes>, StoreError> {
-        Ok(self.get(&keys::mirror_passes(bucket))?.unwrap_or_default())
+    ) -> Result<BTreeMap<String, MirrorPassStartTimes>, StoreError> {
+        Ok(self
+            .get(&keys::mirror_passes_key(bucket))?
+            .unwrap_or_default())
     }
 
     /// Returns the mirror that must copy a bucket's objects before they can expire. Returns `None`
-    /// below the feature level `GUARDED_EXPIRY`.
+    /// below the feature level `MIRROR_AWARE_EXPIRY_LEVEL`.
     pub(crate) fn slowest_mirror(
         &self,
         bucket: &BucketName,
         level: u32,
     ) -> Result<Option<SlowestMirror>, StoreError> {
-        if level < GUARDED_EXPIRY {
+        if level < MIRROR_AWARE_EXPIRY_LEVEL {
             return Ok(None);
         }
 
         let passes = self.mirror_passes(bucket)?;
-        let monitored: Vec<MirrorStatus> = self.get(&keys::mirrors(bucket))?.unwrap_or_default();
+        let monitored: Vec<MirrorStatus> =
+            self.get(&keys::mirrors_key(bucket))?.unwrap_or_default();
         let mirrors = monitored
             .into_iter()
             .map(|MirrorStatus { name, .. }| SlowestMirror {
@@ -65,8 +68,11 @@ impl Txn<'_> {
         Ok(mirrors.min_by_key(|mirror| mirror.complete_ms))
     }
 
-    pub(crate) fn rules(&self, bucket: &BucketName) -> Result<Vec<LifecycleRule>, StoreError> {
-        Ok(self.get(&keys::lifecycle(bucket))?.unwrap_or_default())
+    pub(crate) fn lifecycle_rules(
+        &self,
+        bucket: &BucketName,
+    ) -> Result<Vec<LifecycleRule>, StoreError> {
+        Ok(self.get(&keys::lifecycle_key(bucket))?.unwrap_or_default())
     }
 
     /// Returns when a current object expires.
@@ -76,18 +82,18 @@ impl Txn<'_> {
         name: &ObjectName,
         version: &StoredVersion,
     ) -> Result<Option<Expiry>, StoreError> {
-        let rules = self.rules(&bucket.name)?;
+        let rules = self.lifecycle_rules(&bucket.name)?;
         if rules.is_empty() || version.entry.is_some() {
             return Ok(None);
         }
 
-        let candidate = self.candidate(&bucket.name, &rules, name, Item::Current)?;
+        let candidate = self.lifecycle_candidate(&bucket.name, &rules, name, Item::Current)?;
         Ok(candidate.and_then(|candidate| lifecycle::expiry(&rules, &bucket.rules, &candidate)))
     }
 
     /// Describes an item for evaluation against `rules`. Returns `None` if the item no longer
     /// exists, or is a delete marker that hides versions.
-    pub(crate) fn candidate<'n>(
+    pub(crate) fn lifecycle_candidate<'n>(
         &self,
         bucket: &BucketName,
         rules: &[LifecycleRule],
@@ -109,7 +115,7 @@ impl Txn<'_> {
             }))
         };
 
-        let current = keys::object(bucket, name);
+        let current = keys::object_key(bucket, name);
         let number = match item {
             Item::Upload(id) => return Ok(Some(bare(id.started_ms(), Standing::Upload))),
             Item::Current => {
@@ -122,11 +128,11 @@ impl Txn<'_> {
 
         let entry = self.history_entry(bucket, name, VersionId::Number(number))?;
         let noncurrent = |since_ms| {
-            self.count_newer(bucket, rules, name, number)
+            self.count_newer_versions(bucket, rules, name, number)
                 .map(|newer| Standing::Noncurrent { since_ms, newer })
         };
         if let Some(at_ms) = entry.and_then(|entry| entry.marker_ms) {
-            let newest = self.history(bucket, name, 2)?;
+            let newest = self.newest_history_entries(bucket, name, 2)?;
             if self.get::<ObjectRecord>(&current)?.is_some()
                 || newest.first().is_some_and(|first| first.number != number)
             {
@@ -135,7 +141,7 @@ impl Txn<'_> {
             return Ok((newest.len() == 1).then(|| bare(at_ms, Standing::LoneMarker)));
         }
 
-        let key = keys::trash(bucket, name, number);
+        let key = keys::trash_key(bucket, name, number);
         let Some(removed) = self.get::<TrashRecord>(&key)? else {
             return Ok(None);
         };
@@ -153,7 +159,7 @@ impl Txn<'_> {
     /// Counts the noncurrent versions that are newer than `number`, reading only as much history as
     /// the rules need. If the history has very many delete markers, the count may be too low, which
     /// errs towards keeping a version.
-    fn count_newer(
+    fn count_newer_versions(
         &self,
         bucket: &BucketName,
         rules: &[LifecycleRule],
@@ -169,9 +175,9 @@ impl Txn<'_> {
         };
         let needed = rules.iter().map(keep).max().unwrap_or(0) as usize;
 
-        let mut newest = self.history(bucket, name, needed)?;
+        let mut newest = self.newest_history_entries(bucket, name, needed)?;
         if newest.iter().any(|entry| entry.marker_ms.is_some()) {
-            newest = self.history(bucket, name, 2 * needed + 16)?;
+            newest = self.newest_history_entries(bucket, name, 2 * needed + 16)?;
         }
         Ok(newest
             .iter()

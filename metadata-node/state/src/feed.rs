@@ -41,7 +41,7 @@ impl FeedRing {
     pub(crate) fn load(store: &dyn Store, applied: u64) -> Result<Self, StoreError> {
         let mut ring = Self::new(applied);
         let range = store
-            .get(keys::FEED_RANGE)?
+            .get(keys::FEED_RANGE_KEY)?
             .map(|value| decode::<(u64, u64)>(&value))
             .transpose()?;
         let Some((base, _)) = range.filter(|&(_, last)| last == applied) else {
@@ -49,9 +49,11 @@ impl FeedRing {
         };
 
         ring.base = base;
-        for (_, value) in
-            store.scan(keys::FEED_ENTRIES, Some(&keys::feed_entry(base)), MAX_ITEMS)?
-        {
+        for (_, value) in store.scan(
+            keys::FEED_ENTRIES_PREFIX,
+            Some(&keys::feed_entry_key(base)),
+            MAX_ITEMS,
+        )? {
             let (index, items): (u64, Vec<FeedItem>) = decode(&value)?;
             ring.entries
                 .extend(items.into_iter().map(|item| (index, item)));
@@ -63,7 +65,7 @@ impl FeedRing {
     pub(crate) fn save(&mut self, changes: &mut Changes) {
         changes.extend(std::mem::take(&mut self.unsaved));
         changes.insert(
-            keys::FEED_RANGE.to_vec(),
+            keys::FEED_RANGE_KEY.to_vec(),
             Some(encode(&(self.base, self.last))),
         );
     }
@@ -73,7 +75,7 @@ impl FeedRing {
         let items = Vec::from_iter(items);
         if !items.is_empty() {
             self.unsaved
-                .insert(keys::feed_entry(index), Some(encode(&(index, &items))));
+                .insert(keys::feed_entry_key(index), Some(encode(&(index, &items))));
         }
         self.entries
             .extend(items.into_iter().map(|item| (index, item)));
@@ -87,7 +89,7 @@ impl FeedRing {
                 self.entries.pop_front();
             }
             self.base = oldest;
-            self.unsaved.insert(keys::feed_entry(oldest), None);
+            self.unsaved.insert(keys::feed_entry_key(oldest), None);
         }
 
         // Briefly exceeding `MAX_ITEMS` doubles the buffer's capacity. A ring buffer eventually
@@ -212,7 +214,13 @@ mod tests {
             store.apply(&changes).unwrap();
         }
 
-        assert_eq!(store.scan(keys::FEED_ENTRIES, None, 10).unwrap().len(), 4);
+        assert_eq!(
+            store
+                .scan(keys::FEED_ENTRIES_PREFIX, None, 10)
+                .unwrap()
+                .len(),
+            4
+        );
         assert_eq!(store.freeze_all().unwrap().count(), 0);
 
         let loaded = FeedRing::load(&store, 6).unwrap();

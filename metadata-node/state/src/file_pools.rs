@@ -17,15 +17,20 @@ use crate::txn::Txn;
 
 /// Maximum number of a file's buckets that are examined. A file in more buckets stays in all its
 /// pools.
-const MAX_BUCKETS: usize = 256;
+const MAX_BUCKETS_EXAMINED: usize = 256;
 /// The lowest rate limit, in bytes per second.
-const MIN_RATE: u64 = 1 << 10;
+const MIN_MOVE_BYTES_PER_SECOND: u64 = 1 << 10;
 
 /// The pool to which each bucket has moved a file, keyed by the bucket's `made_at`.
 pub(crate) type PoolByBucket = BTreeMap<u64, PoolId>;
 
-pub(crate) fn placement(txn: &Txn<'_>, file: &FileId) -> Result<PoolByBucket, StoreError> {
-    Ok(txn.get(&keys::placement(file))?.unwrap_or_default())
+pub(crate) fn load_pool_by_bucket(
+    txn: &Txn<'_>,
+    file: &FileId,
+) -> Result<PoolByBucket, StoreError> {
+    Ok(txn
+        .get(&keys::pool_by_bucket_key(file))?
+        .unwrap_or_default())
 }
 
 /// Returns the pools whose copy of a file no bucket needs. The index of references must be
@@ -36,29 +41,33 @@ pub(crate) fn unneeded_pools(
     record: &FileRecord,
     placement: &PoolByBucket,
 ) -> Result<Vec<PoolId>, StoreError> {
-    let prefix = keys::references(file);
+    let prefix = keys::file_references_prefix(file);
     let mut unneeded = record.pools.clone();
     let mut after = None::<Vec<u8>>;
 
-    for _ in (0..=MAX_BUCKETS).take_while(|_| record.pin == Pin::None) {
-        let Some(key) = txn.first_after(&prefix, after.as_deref(), 1)?.pop() else {
+    for _ in (0..=MAX_BUCKETS_EXAMINED).take_while(|_| record.pin == Pin::None) {
+        let Some(key) = txn
+            .keys_with_prefix_after(&prefix, after.as_deref(), 1)?
+            .pop()
+        else {
             return Ok(if after.is_some() {
                 unneeded
             } else {
                 Vec::new()
             });
         };
-        let Some(name) = keys::bucket_in(&key[prefix.len() - 1..]) else {
+        let Some(name) = keys::parse_bucket_name(&key[prefix.len() - 1..]) else {
             break;
         };
-        let Some(bucket) = txn.get::<Bucket>(&keys::bucket(&name))? else {
+        let Some(bucket) = txn.get::<Bucket>(&keys::bucket_key(&name))? else {
             break;
         };
 
         let needed = placement.get(&bucket.made_at).unwrap_or(&bucket.pool);
         // Keep all pools: nothing records which pool is needed by a multipart part, or by a file
         // whose bucket is still moving.
-        let is_part = key.get(keys::references_in(file, &name).len()) == Some(&b'P');
+        let is_part =
+            key.get(keys::file_references_in_bucket_prefix(file, &name).len()) == Some(&b'P');
         if is_part || !record.pools.contains(needed) {
             break;
         }
@@ -78,7 +87,7 @@ pub(crate) fn pool_to_read(
 ) -> Result<PoolId, StoreError> {
     let pools = &file.record.pools;
     let moved_to = if pools.len() > 1 {
-        placement(txn, &file.id)?.remove(&bucket.made_at)
+        load_pool_by_bucket(txn, &file.id)?.remove(&bucket.made_at)
     } else {
         None
     };
@@ -91,7 +100,7 @@ pub(crate) fn pool_to_read(
 }
 
 /// Returns the disk space that `size` bytes take in these pools.
-pub(crate) fn space_in(topology: &Topology, pools: &[PoolId], size: u64) -> u64 {
+pub(crate) fn disk_bytes_in_pools(topology: &Topology, pools: &[PoolId], size: u64) -> u64 {
     pools
         .iter()
         .filter_map(|pool| topology.pools.get(pool))
@@ -127,7 +136,10 @@ pub(crate) fn check_destination(
         );
     }
 
-    if to.bytes_per_second.is_some_and(|rate| rate < MIN_RATE) {
+    if to
+        .bytes_per_second
+        .is_some_and(|rate| rate < MIN_MOVE_BYTES_PER_SECOND)
+    {
         return Err(RpcError::new(
             ErrorCode::OutOfBounds,
             "the rate must be at least 1 KiB per second",

@@ -67,7 +67,7 @@ pub(crate) enum VersionOrMarker {
 
 impl Txn<'_> {
     pub(crate) fn bucket_history(&self, bucket: &BucketName) -> Result<BucketHistory, StoreError> {
-        Ok(self.get(&keys::versioning(bucket))?.unwrap_or_default())
+        Ok(self.get(&keys::versioning_key(bucket))?.unwrap_or_default())
     }
 
     pub(crate) fn versioning(&self, bucket: &BucketName) -> Result<Versioning, StoreError> {
@@ -75,7 +75,7 @@ impl Txn<'_> {
     }
 
     /// Returns the version id to report to callers, or `None` if the bucket's versioning is off.
-    pub(crate) fn shown_id(
+    pub(crate) fn reported_version_id(
         &self,
         bucket: &BucketName,
         id: VersionId,
@@ -84,7 +84,7 @@ impl Txn<'_> {
     }
 
     pub(crate) fn labels(&self, owner: &[u8]) -> Result<VersionLabels, StoreError> {
-        Ok(self.get(&keys::labels(owner))?.unwrap_or_default())
+        Ok(self.get(&keys::labels_key(owner))?.unwrap_or_default())
     }
 
     /// Returns the origin of the version stored under the database key `owner`: the version number
@@ -93,7 +93,7 @@ impl Txn<'_> {
         Ok(match self.labels(owner)?.id {
             VersionId::Number(number) => number,
             VersionId::Null => self
-                .get(&keys::origin(owner))?
+                .get(&keys::origin_key(owner))?
                 .unwrap_or(object.modified_ms.saturating_mul(1000)),
         })
     }
@@ -106,11 +106,11 @@ impl Txn<'_> {
         name: &ObjectName,
         least: u64,
     ) -> Result<u64, StoreError> {
-        let newest = self.history(bucket, name, 1)?.pop();
+        let newest = self.newest_history_entries(bucket, name, 1)?.pop();
         let mut number = least.max(newest.map_or(1, |entry| entry.number + 1));
 
         while self
-            .get::<TrashRecord>(&keys::trash(bucket, name, number))?
+            .get::<TrashRecord>(&keys::trash_key(bucket, name, number))?
             .is_some()
         {
             number += 1;
@@ -119,13 +119,13 @@ impl Txn<'_> {
     }
 
     /// Returns up to `limit` history entries of a name, newest first.
-    pub(crate) fn history(
+    pub(crate) fn newest_history_entries(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
         limit: usize,
     ) -> Result<Vec<HistoryEntry>, StoreError> {
-        self.first_under(&keys::history(bucket, name), limit)?
+        self.keys_with_prefix(&keys::object_history_prefix(bucket, name), limit)?
             .iter()
             .filter_map(|key| self.get(key).transpose())
             .collect()
@@ -138,11 +138,11 @@ impl Txn<'_> {
         id: VersionId,
     ) -> Result<Option<HistoryEntry>, StoreError> {
         let number = match id {
-            VersionId::Null => self.get(&keys::null_entry(bucket, name))?,
+            VersionId::Null => self.get(&keys::null_version_number_key(bucket, name))?,
             VersionId::Number(number) => Some(number),
         };
         number.map_or(Ok(None), |number| {
-            self.get(&keys::history_entry(bucket, name, number))
+            self.get(&keys::history_entry_key(bucket, name, number))
         })
     }
 
@@ -156,7 +156,7 @@ impl Txn<'_> {
             return Ok(VersionOrMarker::Marker(entry));
         }
 
-        let key = keys::trash(bucket, name, entry.number);
+        let key = keys::trash_key(bucket, name, entry.number);
         let missing = || {
             StoreError(format!(
                 "version {} of {bucket}/{name} has no record",
@@ -174,7 +174,7 @@ impl Txn<'_> {
 
     /// Looks up a version or delete marker by id. Without an id, returns the current object, or
     /// else the newest history entry.
-    pub(crate) fn locate(
+    pub(crate) fn find_version_or_marker(
         &self,
         VersionRef {
             bucket,
@@ -182,7 +182,7 @@ impl Txn<'_> {
             version,
         }: &VersionRef,
     ) -> Result<Option<VersionOrMarker>, StoreError> {
-        let key = keys::object(bucket, name);
+        let key = keys::object_key(bucket, name);
         if let Some(record) = self.get(&key)? {
             let labels = self.labels(&key)?;
             if version.is_none_or(|id| id == labels.id) {
@@ -198,7 +198,7 @@ impl Txn<'_> {
         let entry = match version {
             _ if self.versioning(bucket)? == Versioning::Off => None,
             Some(id) => self.history_entry(bucket, name, *id)?,
-            None => self.history(bucket, name, 1)?.pop(),
+            None => self.newest_history_entries(bucket, name, 1)?.pop(),
         };
         entry
             .map(|entry| self.locate_entry(bucket, name, entry))

@@ -185,7 +185,7 @@ impl State {
     /// the caller needs the full map.
     pub fn map_changes(&self, known: u64) -> Option<TopologyDelta> {
         let derived = self.read();
-        derived.recent.since(known, &derived.topology)
+        derived.recent.delta_since(known, &derived.topology)
     }
 
     /// Filters `disks` down to the trusted disks that have backfill work: repair tickets or dirty
@@ -319,7 +319,7 @@ impl State {
                     .iter_mut()
                     .flatten()
                     .for_each(|s| s.vouched = false);
-                let key = keys::row(pool, wmall_proto::PgId(number as u32));
+                let key = keys::replica_set_key(pool, wmall_proto::PgId(number as u32));
                 rows.insert(key, Some(wmall_proto::codec::encode(&row)));
             }
         }
@@ -327,24 +327,29 @@ impl State {
         let applied = serde_json::to_vec(&derived.applied).unwrap_or_default();
         let counters = wmall_proto::codec::encode(&derived.counters);
         let mut changes = Changes::from([
-            (keys::APPLIED.to_vec(), Some(applied)),
-            (keys::COUNTERS.to_vec(), Some(counters)),
+            (keys::APPLIED_POSITION_KEY.to_vec(), Some(applied)),
+            (keys::COUNTERS_KEY.to_vec(), Some(counters)),
         ]);
         changes.extend(rows);
-        if self.has_access_to_hold(derived.counters.feature_level)? {
-            changes.insert(keys::ACCESS_HELD.to_vec(), Some(Vec::new()));
+        if self.needs_access_review_after_restore(derived.counters.feature_level)? {
+            changes.insert(keys::ACCESS_HELD_KEY.to_vec(), Some(Vec::new()));
         }
 
         // The snapshot cannot know which data node processes are running.
         let starts = derived.starts.iter().map(|(node, starts)| {
             (
-                keys::starts(node),
+                keys::node_starts_key(node),
                 Some(wmall_proto::codec::encode(&starts.without_process())),
             )
         });
         changes.extend(starts);
         // Any of the join tokens may have been used since the snapshot was taken.
-        changes.extend(derived.join_tokens.keys().map(|id| (keys::token(id), None)));
+        changes.extend(
+            derived
+                .join_tokens
+                .keys()
+                .map(|id| (keys::token_key(id), None)),
+        );
 
         self.store.apply_owned(changes)?;
         *derived = Derived::load(&*self.store)?;

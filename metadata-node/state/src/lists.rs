@@ -21,7 +21,7 @@ use crate::txn::decode;
 use crate::{State, keys};
 
 /// An orphaned list with at most this many chunks is released immediately instead of being queued.
-const MAX_INLINE_RELEASE: u64 = 32;
+const MAX_CHUNKS_RELEASED_INLINE: u64 = 32;
 
 /// Maximum number of queued lists that the garbage collector reads per call.
 const LISTS_PER_PAGE: usize = 256;
@@ -66,24 +66,24 @@ impl Context<'_> {
     pub(crate) fn store_list(&mut self, ids: &Vec<ChunkId>) -> u64 {
         self.derived.counters.next_list += 1;
         let list = self.derived.counters.next_list;
-        self.txn.put(keys::list(list), ids);
+        self.txn.put(keys::chunk_list_key(list), ids);
         list
     }
 
     /// Disposes of a chunk list that has lost its owner. Releases a short list immediately, and queues a long
     /// one.
-    pub(crate) fn orphan_list(
+    pub(crate) fn discard_chunk_list(
         &mut self,
         list: u64,
         chunks: u64,
         pools: &[PoolId],
     ) -> Result<(), StoreError> {
-        if chunks <= MAX_INLINE_RELEASE {
+        if chunks <= MAX_CHUNKS_RELEASED_INLINE {
             return self.release_list(list, pools);
         }
 
         self.txn.put(
-            keys::release(list),
+            keys::release_queue_key(list),
             &QueuedRelease {
                 pools: pools.to_vec(),
                 chunks,
@@ -95,7 +95,7 @@ impl Context<'_> {
     /// Releases the given lists. Skips any that are not queued for release.
     pub(crate) fn release_lists(&mut self, lists: &[u64]) -> Outcome {
         for &list in lists {
-            let key = keys::release(list);
+            let key = keys::release_queue_key(list);
             let Some(release) = self.txn.get::<QueuedRelease>(&key)? else {
                 continue;
             };
@@ -106,13 +106,16 @@ impl Context<'_> {
     }
 
     fn release_list(&mut self, list: u64, pools: &[PoolId]) -> Result<(), StoreError> {
-        let ids: Vec<ChunkId> = self.txn.get(&keys::list(list))?.unwrap_or_default();
+        let ids: Vec<ChunkId> = self
+            .txn
+            .get(&keys::chunk_list_key(list))?
+            .unwrap_or_default();
         for (chunk, places) in count_occurrences(&ids) {
             for &pool in pools {
                 self.release_chunk(pool, &chunk, places)?;
             }
         }
-        self.txn.remove(keys::list(list));
+        self.txn.remove(keys::chunk_list_key(list));
         Ok(())
     }
 }
@@ -125,7 +128,10 @@ impl State {
         let mut lists = Vec::new();
         let mut left = chunks;
 
-        for (key, value) in self.store.scan(keys::RELEASES, None, LISTS_PER_PAGE)? {
+        for (key, value) in self
+            .store
+            .scan(keys::RELEASE_QUEUE_PREFIX, None, LISTS_PER_PAGE)?
+        {
             let Some(list) = keys::parse_release(&key) else {
                 continue;
             };

@@ -55,7 +55,7 @@ impl RecentDeltas {
 
     /// Returns the delta since version `known`. Returns `None` if nothing has changed, `known` is too old, or
     /// more than half of the replica sets have changed.
-    pub(crate) fn since(&self, known: u64, topology: &Topology) -> Option<TopologyDelta> {
+    pub(crate) fn delta_since(&self, known: u64, topology: &Topology) -> Option<TopologyDelta> {
         // Version 0 requests the full map.
         if known == 0 || known < self.base || known >= topology.version {
             return None;
@@ -150,17 +150,21 @@ mod tests {
         }
 
         for known in &versions[..4] {
-            let changes = recent.since(known.version, &map).unwrap();
+            let changes = recent.delta_since(known.version, &map).unwrap();
             let mut updated = known.clone();
             assert!(updated.change(changes));
             assert_eq!(updated, map, "from {}", known.version);
         }
 
-        assert_eq!(recent.since(12, &map).unwrap().rows.len(), 1);
-        assert_eq!(recent.since(9, &map), None, "before what is remembered");
-        assert_eq!(recent.since(14, &map), None, "nothing is new");
+        assert_eq!(recent.delta_since(12, &map).unwrap().rows.len(), 1);
+        assert_eq!(
+            recent.delta_since(9, &map),
+            None,
+            "before what is remembered"
+        );
+        assert_eq!(recent.delta_since(14, &map), None, "nothing is new");
 
-        let changes = recent.since(11, &map).unwrap();
+        let changes = recent.delta_since(11, &map).unwrap();
         assert!(
             !versions[0].clone().change(changes),
             "to another version than it is for"
@@ -168,7 +172,7 @@ mod tests {
 
         recent.push(15, ChangedPart::All);
         map.version = 15;
-        assert_eq!(recent.since(14, &map), None, "a pool is new");
+        assert_eq!(recent.delta_since(14, &map), None, "a pool is new");
     }
 
     #[test]
@@ -180,13 +184,13 @@ mod tests {
             recent.push(map.version, ChangedPart::Row((PoolId(1), PgId(n))));
         }
 
-        assert_eq!(recent.since(0, &map), None, "all of it is asked for");
+        assert_eq!(recent.delta_since(0, &map), None, "all of it is asked for");
         let more = map.pools[&PoolId(1)].rows.len() - 1;
-        assert!(more > 2 && recent.since(1, &map).is_some());
+        assert!(more > 2 && recent.delta_since(1, &map).is_some());
 
         map.pools.get_mut(&PoolId(1)).unwrap().rows.truncate(3);
         assert_eq!(
-            recent.since(1, &map),
+            recent.delta_since(1, &map),
             None,
             "two of three rows are most of it"
         );
@@ -196,14 +200,14 @@ mod tests {
             .unwrap()
             .rows
             .resize(4, PgRow::new(vec![]));
-        assert_eq!(recent.since(1, &map).unwrap().rows.len(), 2);
+        assert_eq!(recent.delta_since(1, &map).unwrap().rows.len(), 2);
 
         for _ in 0..MAX_CHANGES {
             map.version += 1;
             recent.push(map.version, ChangedPart::Row((PoolId(1), PgId(0))));
         }
         assert_eq!(recent.changes.len(), MAX_CHANGES);
-        assert_eq!(recent.since(2, &map), None);
-        assert_eq!(recent.since(3, &map).unwrap().rows.len(), 1);
+        assert_eq!(recent.delta_since(2, &map), None);
+        assert_eq!(recent.delta_since(3, &map).unwrap().rows.len(), 1);
     }
 }

@@ -16,7 +16,7 @@ use wmall_proto::identity::AuditRecord;
 use wmall_proto::pool::{Bucket, Pool};
 use wmall_proto::{ChunkId, DiskId, FileId, PoolId};
 
-use self::references::References;
+use self::references::ReferenceRecount;
 use crate::commands::grants::GrantPolicy;
 use crate::commands::multipart::StoredMultipart;
 use crate::derived::{Counters, PoolCounters};
@@ -64,7 +64,7 @@ pub struct Auditor {
     files: u64,
     /// Files with neither a reference nor a pin.
     unused_files: u64,
-    references: References,
+    references: ReferenceRecount,
     parts: Vec<StagedPart>,
     pools: BTreeMap<PoolId, PoolCounters>,
     marked: PoolCounters,
@@ -106,7 +106,7 @@ impl Auditor {
 
         match key.first() {
             Some(b'k') => self.counters = decode(value)?,
-            Some(b'f') => self.take_file(FileId(digest(1)?), &decode(value)?),
+            Some(b'f') => self.count_file(FileId(digest(1)?), &decode(value)?),
             Some(b'l') => self.references.add_list(number(1)?, decode(value)?),
             Some(b'R') => {
                 let QueuedRelease { pools, chunks } = decode(value)?;
@@ -124,7 +124,7 @@ impl Auditor {
                     .get(1..3)
                     .and_then(|p| p.try_into().ok())
                     .map(u16::from_be_bytes);
-                self.take_chunk(
+                self.count_chunk(
                     PoolId(pool.ok_or_else(bad)?),
                     ChunkId(digest(3)?),
                     &decode(value)?,
@@ -159,7 +159,7 @@ impl Auditor {
                     .or_default();
                 content.objects += 1;
                 content.bytes += object.size;
-                self.references.names.count(object.file);
+                self.references.names.add_observed(object.file);
             }
             Some(b'x') => {
                 let (bucket, ..) = keys::parse_trash(key).ok_or_else(bad)?;
@@ -167,7 +167,7 @@ impl Auditor {
                 let content = self.contents.entry(bucket.to_string()).or_default();
                 content.trash += 1;
                 content.trash_bytes += trash.object.size;
-                self.references.names.count(trash.object.file);
+                self.references.names.add_observed(trash.object.file);
             }
             Some(b'C') => {
                 let (bucket, ..) = keys::parse_trash(&key[1..]).ok_or_else(bad)?;
@@ -189,12 +189,15 @@ impl Auditor {
                 self.audit_hashes
                     .insert(line.number, (line.hash(), line.before));
             }
-            Some(b'P') => self.references.names.count(decode::<Part>(value)?.file),
+            Some(b'P') => self
+                .references
+                .names
+                .add_observed(decode::<Part>(value)?.file),
             Some(b'm') => {
                 let upload: StoredMultipart = decode(value)?;
                 *self.multipart_bytes.entry(upload.made_at).or_default() += upload.bytes;
             }
-            Some(b'F') => self.references.indexed.count(FileId(digest(1)?)),
+            Some(b'F') => self.references.indexed.add_observed(FileId(digest(1)?)),
             Some(b'D') => self.is_indexed = decode::<GrantPolicy>(value)?.cursor.is_none(),
             Some(b'h') => self.events += 1,
             Some(b'w') => self.condemned += 1,
@@ -204,11 +207,11 @@ impl Auditor {
         Ok(())
     }
 
-    fn take_file(&mut self, id: FileId, StoredFile { record, lists }: &StoredFile) {
+    fn count_file(&mut self, id: FileId, StoredFile { record, lists }: &StoredFile) {
         self.files += 1;
         self.unused_files += u64::from(record.references == 0 && record.pin == Pin::None);
-        self.references.names.expect(id, record.references);
-        self.references.indexed.expect(id, record.references);
+        self.references.names.add_expected(id, record.references);
+        self.references.indexed.add_expected(id, record.references);
 
         for (at, length) in list_lengths(record).enumerate() {
             // If the file has too few chunk lists, expect list 0 instead. No list has that number,
@@ -218,7 +221,7 @@ impl Auditor {
         }
     }
 
-    fn take_chunk(&mut self, pool: PoolId, id: ChunkId, record: &ChunkRecord) {
+    fn count_chunk(&mut self, pool: PoolId, id: ChunkId, record: &ChunkRecord) {
         let is_marked = record.condemned.is_some();
         for sum in [self.pools.entry(pool).or_default()]
             .into_iter()
@@ -229,7 +232,9 @@ impl Auditor {
         }
 
         self.wrongly_marked += u64::from(is_marked != (record.references == 0));
-        self.references.chunks.expect((pool, id), record.references);
+        self.references
+            .chunks
+            .add_expected((pool, id), record.references);
     }
 
     /// Runs all checks on the pairs added so far and returns the result.

@@ -27,7 +27,7 @@ impl StagedPart {
         u64::from(self.chunk_size) * MAX_CHUNKS_PER_COMMIT as u64
     }
 
-    pub(crate) fn sum(&self) -> PartSum {
+    pub(crate) fn manifest_summary(&self) -> PartSum {
         PartSum {
             root: self.root,
             block: self.block,

@@ -21,12 +21,12 @@ pub(crate) struct NodeStarts {
     /// Release that the process runs. `None` if the node has not registered yet.
     pub(crate) release: Option<Release>,
     /// The most recent duplicate process that used this node's name.
-    pub(crate) clone: Option<CloneSeen>,
+    pub(crate) clone: Option<DuplicateProcess>,
 }
 
 /// A duplicate process: one that used the name of another running data node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct CloneSeen {
+pub(crate) struct DuplicateProcess {
     /// When it was seen, in milliseconds since the Unix epoch by the cluster clock.
     pub(crate) at_ms: u64,
     /// Address of the duplicate. `None` if it was the registered process until another replaced it.
@@ -46,7 +46,12 @@ impl NodeStarts {
 
     /// Returns whether a registering disk is a stale copy (lower start count) or a duplicate (same count,
     /// different process).
-    pub(crate) fn is_copy(&self, id: DiskId, process: &[u8; 16], starts: u64) -> bool {
+    pub(crate) fn is_stale_or_duplicate_disk(
+        &self,
+        id: DiskId,
+        process: &[u8; 16],
+        starts: u64,
+    ) -> bool {
         let known = self.disks.get(&id).copied().unwrap_or(0);
         starts < known || (starts == known && self.process != *process)
     }

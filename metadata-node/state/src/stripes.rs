@@ -10,7 +10,7 @@ use wmall_proto::chunk::{PieceDigest, UNKNOWN_DIGEST};
 use wmall_proto::rpc::DoubtedPiece;
 use wmall_proto::{ChunkId, ErrorCode, PoolId, RpcError, Scheme};
 
-use crate::context::{Context, Refusal};
+use crate::context::{CommandError, Context};
 use crate::txn::decode;
 use crate::{State, keys};
 
@@ -24,7 +24,7 @@ impl Context<'_> {
         chunk: &ChunkId,
         digests: &[PieceDigest],
         held: &[u8],
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let wanted = if scheme.is_striped() {
             scheme.width()
         } else {
@@ -41,7 +41,7 @@ impl Context<'_> {
             return Ok(());
         }
 
-        let stored: Option<Vec<PieceDigest>> = self.txn.get(&keys::digests(pool, chunk))?;
+        let stored: Option<Vec<PieceDigest>> = self.txn.get(&keys::digests_key(pool, chunk))?;
         let differs = |slot: &&u8| {
             let slot = usize::from(**slot);
             let known = stored.as_deref().unwrap_or_default();
@@ -59,14 +59,14 @@ impl Context<'_> {
 
     /// Returns whether `digest` is valid for this slot's piece. If the slot's digest is still unknown, stores
     /// `digest` and accepts it.
-    pub(crate) fn learn_digest(
+    pub(crate) fn verify_or_record_digest(
         &mut self,
         pool: PoolId,
         chunk: &ChunkId,
         slot: u8,
         digest: &PieceDigest,
-    ) -> Result<bool, Refusal> {
-        let key = keys::digests(pool, chunk);
+    ) -> Result<bool, CommandError> {
+        let key = keys::digests_key(pool, chunk);
         let Some(mut stored): Option<Vec<PieceDigest>> = self.txn.get(&key)? else {
             return Ok(*digest == chunk.0);
         };
@@ -95,7 +95,7 @@ impl State {
 
     /// Returns a chunk's shard digests. The list is empty in a replicated pool.
     pub fn digests(&self, pool: PoolId, chunk: &ChunkId) -> Result<Vec<PieceDigest>, StoreError> {
-        let stored = self.store.get(&keys::digests(pool, chunk))?;
+        let stored = self.store.get(&keys::digests_key(pool, chunk))?;
         Ok(stored
             .map(|bytes| decode(&bytes))
             .transpose()?

@@ -61,7 +61,10 @@ impl<'a> Txn<'a> {
     }
 
     /// Returns the greatest key with `prefix`, taking the overlay into account.
-    pub(crate) fn last_under(&self, prefix: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+    pub(crate) fn last_key_with_prefix(
+        &self,
+        prefix: &[u8],
+    ) -> Result<Option<Vec<u8>>, StoreError> {
         let mut last = None;
         let mut after = None;
         loop {
@@ -90,16 +93,16 @@ impl<'a> Txn<'a> {
     }
 
     /// Returns the first `limit` keys with `prefix`, taking the overlay into account.
-    pub(crate) fn first_under(
+    pub(crate) fn keys_with_prefix(
         &self,
         prefix: &[u8],
         limit: usize,
     ) -> Result<Vec<Vec<u8>>, StoreError> {
-        self.first_after(prefix, None, limit)
+        self.keys_with_prefix_after(prefix, None, limit)
     }
 
-    /// Like [`Self::first_under`], for the keys that follow `start`.
-    pub(crate) fn first_after(
+    /// Like [`Self::keys_with_prefix`], for the keys that follow `start`.
+    pub(crate) fn keys_with_prefix_after(
         &self,
         prefix: &[u8],
         start: Option<&[u8]>,
@@ -141,7 +144,7 @@ impl<'a> Txn<'a> {
         high: &[u8],
     ) -> Result<Vec<Vec<u8>>, StoreError> {
         let mut found = std::collections::BTreeSet::new();
-        let mut after = crate::keys::below(low);
+        let mut after = crate::keys::preceding_key(low);
         'pages: loop {
             let page = self.store.scan(prefix, Some(&after), KEYS_PER_SCAN)?;
             let Some((end, _)) = page.last() else { break };
@@ -168,7 +171,7 @@ impl<'a> Txn<'a> {
 
     /// Returns the values of all keys with `prefix`.
     pub(crate) fn values<T: Decode<()>>(&self, prefix: &[u8]) -> Result<Vec<T>, StoreError> {
-        self.first_under(prefix, usize::MAX)?
+        self.keys_with_prefix(prefix, usize::MAX)?
             .iter()
             .filter_map(|key| self.get(key).transpose())
             .collect()
@@ -179,7 +182,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Stores a value, or removes the key if the value is the default.
-    pub(crate) fn set<T: Encode + Decode<()> + Default + PartialEq>(
+    pub(crate) fn put_or_remove_default<T: Encode + Decode<()> + Default + PartialEq>(
         &mut self,
         key: Vec<u8>,
         value: &T,
@@ -210,18 +213,18 @@ impl<'a> Txn<'a> {
     }
 
     /// Keeps the writes of the current command.
-    pub(crate) fn keep(&mut self) {
+    pub(crate) fn keep_command_writes(&mut self) {
         // `append` would rebuild the whole map for every command.
         self.kept.extend(std::mem::take(&mut self.pending));
     }
 
     /// Discards the writes of the current command.
-    pub(crate) fn discard(&mut self) {
+    pub(crate) fn discard_command_writes(&mut self) {
         self.pending.clear();
     }
 
     pub(crate) fn into_changes(mut self) -> Changes {
-        self.keep();
+        self.keep_command_writes();
         self.kept
     }
 }

@@ -27,7 +27,7 @@ const STAGED_PART_LIMITS: Bounds = Bounds {
     reserve: 512 * MIB,
 };
 /// Maximum number of uploads with staged parts per principal.
-const MAX_UPLOADS: usize = 256;
+const MAX_UPLOADS_PER_PRINCIPAL: usize = 256;
 
 /// Owner of a staged part, and the bytes that the part takes in the database.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -48,7 +48,7 @@ struct PrincipalTotals {
 
 /// Totals of all staged parts, overall and by principal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct WaitingParts {
+pub(crate) struct StagedPartUsage {
     /// Bytes charged to the shared budget.
     room: u64,
     /// Bytes charged to the reserve for nodes and operators.
@@ -56,10 +56,10 @@ pub(crate) struct WaitingParts {
     holders: BTreeMap<Actor, PrincipalTotals>,
 }
 
-impl WaitingParts {
+impl StagedPartUsage {
     pub(crate) fn load(store: &dyn Store) -> Result<Self, StoreError> {
         let mut waiting = Self::default();
-        for_each_pair(store, keys::PART_OWNERS, |key, value| {
+        for_each_pair(store, keys::PART_OWNERS_PREFIX, |key, value| {
             let damaged =
                 || StoreError("the key of a staged part's owner record is corrupt".into());
             let (upload, pool, _) = keys::parse_upload_part(key).ok_or_else(damaged)?;
@@ -69,7 +69,7 @@ impl WaitingParts {
         Ok(waiting)
     }
 
-    fn standing(&self, owner: &Actor) -> Standing {
+    fn budget_usage_of(&self, owner: &Actor) -> Standing {
         let own = self.holders.get(owner).map_or(0, |own| own.bytes);
         Standing {
             own,
@@ -87,15 +87,19 @@ impl WaitingParts {
         bytes: u64,
     ) -> Result<PartOwner, RpcError> {
         let uploads = self.holders.get(owner).map(|own| &own.uploads);
-        if uploads.is_some_and(|u| u.len() >= MAX_UPLOADS && !u.contains_key(&upload)) {
+        if uploads.is_some_and(|u| u.len() >= MAX_UPLOADS_PER_PRINCIPAL && !u.contains_key(&upload))
+        {
             let reason = format!(
-                "{owner} has reached the limit of {MAX_UPLOADS} unfinished multi-part uploads"
+                "{owner} has reached the limit of {MAX_UPLOADS_PER_PRINCIPAL} unfinished multi-part uploads"
             );
-            return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(HINT));
+            return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(STAGED_LIMIT_HINT));
         }
 
-        let part =
-            STAGED_PART_LIMITS.admit(self.standing(owner), owner.role.is_privileged(), bytes);
+        let part = STAGED_PART_LIMITS.admit(
+            self.budget_usage_of(owner),
+            owner.role.is_privileged(),
+            bytes,
+        );
         match part {
             Ok(part) => {
                 let reserved = part == ShareKind::Reserve;
@@ -111,7 +115,7 @@ impl WaitingParts {
                          metadata",
                     STAGED_PART_LIMITS.most
                 );
-                Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(HINT))
+                Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(STAGED_LIMIT_HINT))
             }
             Err(Refusal::All) => {
                 let reason = format!(
@@ -161,7 +165,7 @@ impl WaitingParts {
 }
 
 /// Hint for a principal that has reached a limit on staged parts.
-const HINT: &str =
+const STAGED_LIMIT_HINT: &str =
     "finish the pending uploads, use a larger chunk size, or wait until abandoned uploads expire";
 
 #[cfg(test)]
@@ -182,7 +186,7 @@ mod tests {
 
     #[test]
     fn staged_bytes_have_per_user_and_total_limits() {
-        let mut waiting = WaitingParts::default();
+        let mut waiting = StagedPartUsage::default();
         let hoarder = actor(Role::Client, "hoarder");
         let mut add = |who: &Actor, n: u64, mib: u64| {
             let part = waiting
@@ -208,17 +212,17 @@ mod tests {
         assert!(operator.reserved && !first.reserved);
 
         waiting.remove(upload(1), &first);
-        assert_eq!(waiting.standing(&hoarder).own, 212 * MIB);
+        assert_eq!(waiting.budget_usage_of(&hoarder).own, 212 * MIB);
         waiting.remove(upload(4), &operator);
         assert_eq!(waiting.reserve, 0);
     }
 
     #[test]
     fn finished_upload_frees_room_under_the_limit() {
-        let mut waiting = WaitingParts::default();
+        let mut waiting = StagedPartUsage::default();
         let who = actor(Role::Client, "many");
         let mut parts = Vec::new();
-        for n in 0..MAX_UPLOADS as u64 {
+        for n in 0..MAX_UPLOADS_PER_PRINCIPAL as u64 {
             let part = waiting.admit(&who, upload(n), 10).unwrap();
             waiting.add(upload(n), &part);
             parts.push(part);
@@ -237,6 +241,6 @@ mod tests {
         for (n, part) in parts.iter().enumerate().filter(|(n, _)| *n != 5) {
             waiting.remove(upload(n as u64), part);
         }
-        assert_eq!(waiting, WaitingParts::default());
+        assert_eq!(waiting, StagedPartUsage::default());
     }
 }

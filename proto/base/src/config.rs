@@ -163,7 +163,7 @@ pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Sett
         Table::try_from(load::<T>(path)?).map_err(|e| ConfigError::Write(e.to_string()))?;
     let in_file = flat(&load_file::<Table>(path)?);
     let variables: Vec<String> = std::env::vars()
-        .filter_map(|(name, _)| key_of(&name))
+        .filter_map(|(name, _)| key_of_env_variable(&name))
         .collect();
 
     let origin = |key: &String| match key {
@@ -185,7 +185,7 @@ pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Sett
 }
 
 /// Returns the dotted key that an environment variable overrides, if any.
-fn key_of(variable: &str) -> Option<String> {
+fn key_of_env_variable(variable: &str) -> Option<String> {
     let key = variable
         .strip_prefix(ENV_PREFIX)?
         .replace("__", ".")
@@ -226,7 +226,8 @@ fn apply_override(table: &mut Table, name: &str, value: &str) -> Result<(), Conf
     let key = name[ENV_PREFIX.len()..]
         .replace("__", ".")
         .to_ascii_lowercase();
-    let (key, value) = renamed::convert(&key, typed(value)).map_err(invalid_variable)?;
+    let (key, value) =
+        renamed::convert_deprecated_key(&key, typed(value)).map_err(invalid_variable)?;
 
     let mut path = key.split('.');
     let Some(last) = path.next_back() else {
@@ -291,7 +292,7 @@ mod tests {
         load_with(file.path(), owned.collect())
     }
 
-    const GOOD: &str = "name = \"a\"\n[ops]\nport = 1\n";
+    const VALID_CONFIG: &str = "name = \"a\"\n[ops]\nport = 1\n";
 
     #[test]
     fn parse_error_reports_its_line() {
@@ -375,12 +376,19 @@ mod tests {
             (shown("ops.port"), shown("grace")),
             (("7", Origin::File), ("0", Origin::Default))
         );
-        assert_eq!(key_of("WMALL__OPS__LISTEN").as_deref(), Some("ops.listen"));
+        assert_eq!(
+            key_of_env_variable("WMALL__OPS__LISTEN").as_deref(),
+            Some("ops.listen")
+        );
     }
 
     #[test]
     fn environment_overrides_the_file() {
-        let sample = load_text(GOOD, &[("WMALL__OPS__PORT", "7"), ("WMALL__NAME", "b")]).unwrap();
+        let sample = load_text(
+            VALID_CONFIG,
+            &[("WMALL__OPS__PORT", "7"), ("WMALL__NAME", "b")],
+        )
+        .unwrap();
         assert_eq!(
             sample,
             Sample {
@@ -389,7 +397,7 @@ mod tests {
             }
         );
         assert!(matches!(
-            load_text(GOOD, &[("WMALL__OPS__PORT", "many")]),
+            load_text(VALID_CONFIG, &[("WMALL__OPS__PORT", "many")]),
             Err(ConfigError::Environment { .. })
         ));
     }

@@ -19,7 +19,7 @@ const SIZE_UNITS: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10
 
 /// Prints a warning about a user-supplied value, once per process, because a configuration is
 /// parsed several times. Uses stderr, because logging is not set up yet.
-pub(crate) fn warn(text: String) {
+pub(crate) fn warn_once(text: String) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     if PRINTED
         .lock()
@@ -113,7 +113,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         format!("{text:?} is not a duration; write it with a unit, like 500ms, 10min or 14days")
     })?;
     if let Some(n) = months {
-        warn(format!(
+        warn_once(format!(
             "{n}M means {n} months; write {n}min for minutes, or {n}months to avoid this warning"
         ));
     }

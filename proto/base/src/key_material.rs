@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 /// Maximum size of a key file. Larger files are not inspected.
-const MAX_BYTES: u64 = 128 << 10;
+const MAX_KEY_FILE_BYTES: u64 = 128 << 10;
 /// The start of the first line of each kind of key file.
 const KEY_FILE_PREFIXES: [&str; 7] = [
     "wmall ed25519 secret key ",
@@ -36,13 +36,15 @@ fn is_key(bytes: &[u8]) -> bool {
 pub fn protect(path: &Path) -> io::Result<()> {
     if !path
         .metadata()
-        .is_ok_and(|file| file.is_file() && (1..=MAX_BYTES).contains(&file.len()))
+        .is_ok_and(|file| file.is_file() && (1..=MAX_KEY_FILE_BYTES).contains(&file.len()))
     {
         return Ok(());
     }
 
     let mut bytes = Vec::new();
-    File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
+    File::open(path)?
+        .take(MAX_KEY_FILE_BYTES)
+        .read_to_end(&mut bytes)?;
     if is_key(&bytes) {
         let reason = "it holds a key, which is never overwritten or removed; move the key, or choose another file";
         return Err(io::Error::new(ErrorKind::AlreadyExists, reason));

@@ -22,7 +22,7 @@ pub const SUFFIX: &str = ".wmall-part";
 /// Maximum bytes of the target's name to include in a temporary name. File systems allow 255 in total.
 pub const MAX_NAME_PREFIX_BYTES: usize = 200;
 /// Maximum number of symbolic links followed to reach a target.
-const MAX_LINKS: usize = 40;
+const MAX_SYMLINKS_FOLLOWED: usize = 40;
 
 /// Temporary files and directories that this process has created and not yet published or removed.
 static UNFINISHED: Mutex<UnfinishedFiles> = Mutex::new(UnfinishedFiles {
@@ -36,14 +36,14 @@ struct UnfinishedFiles {
     paths: BTreeSet<PathBuf>,
 }
 
-fn unfinished() -> MutexGuard<'static, UnfinishedFiles> {
+fn lock_unfinished_files() -> MutexGuard<'static, UnfinishedFiles> {
     UNFINISHED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Removes all unfinished files and prevents new ones from being created. Call this before exiting without
 /// running destructors.
 pub fn remove_all() {
-    let mut unfinished = unfinished();
+    let mut unfinished = lock_unfinished_files();
     unfinished.is_exiting = true;
     std::mem::take(&mut unfinished.paths)
         .iter()
@@ -69,7 +69,7 @@ impl TempPath {
         let path = parent(target).join(temporary_name(name, crate::random::bytes()));
 
         // Holding the lock during creation ensures that `remove_all` cannot miss the new path.
-        let mut unfinished = unfinished();
+        let mut unfinished = lock_unfinished_files();
         if unfinished.is_exiting {
             return Err(io::Error::new(
                 ErrorKind::Interrupted,
@@ -83,14 +83,14 @@ impl TempPath {
     }
 
     /// Cancels the cleanup, after the file has been renamed to its target.
-    fn forget(self) {
-        unfinished().paths.remove(&self.0);
+    fn cancel_cleanup(self) {
+        lock_unfinished_files().paths.remove(&self.0);
     }
 }
 
 impl Drop for TempPath {
     fn drop(&mut self) {
-        if unfinished().paths.remove(&self.0) {
+        if lock_unfinished_files().paths.remove(&self.0) {
             remove(&self.0);
         }
     }
@@ -123,7 +123,7 @@ enum TargetKind {
 
 fn kind_of(target: &Path) -> io::Result<TargetKind> {
     let mut path = target.to_path_buf();
-    for _ in 0..MAX_LINKS {
+    for _ in 0..MAX_SYMLINKS_FOLLOWED {
         let name = path
             .file_name()
             .ok_or(ErrorKind::IsADirectory)?
@@ -273,7 +273,7 @@ impl OutFile {
 
         file.sync_all()?;
         fs::rename(&beside.0, &target)?;
-        beside.forget();
+        beside.cancel_cleanup();
         File::open(parent(&target))?.sync_all()
     }
 }

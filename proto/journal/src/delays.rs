@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Length in seconds of the window from which the second-highest latency is taken.
-const MINUTE: u64 = 60;
+const SECONDS_PER_MINUTE: u64 = 60;
 /// Number of consecutive minutes over which sustained latency is measured.
 const SUSTAINED_MINUTES: u64 = 10;
 
@@ -37,11 +37,9 @@ impl LatencySamples {
             _ => self.max_per_second.push_back((second, took)),
         }
 
-        while self
-            .max_per_second
-            .front()
-            .is_some_and(|(at, _)| at / MINUTE + SUSTAINED_MINUTES < second / MINUTE)
-        {
+        while self.max_per_second.front().is_some_and(|(at, _)| {
+            at / SECONDS_PER_MINUTE + SUSTAINED_MINUTES < second / SECONDS_PER_MINUTE
+        }) {
             self.max_per_second.pop_front();
         }
     }
@@ -72,31 +70,31 @@ impl LatencyTracker {
         self.samples.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn second(&self, now: Instant) -> u64 {
+    fn seconds_since_start(&self, now: Instant) -> u64 {
         now.saturating_duration_since(self.start).as_secs()
     }
 
     /// Runs a write and records its latency, whether or not it succeeds. Writes must not overlap.
-    pub(crate) fn write<T>(&self, write: impl FnOnce() -> T) -> T {
-        self.begin(Instant::now());
+    pub(crate) fn time_write<T>(&self, write: impl FnOnce() -> T) -> T {
+        self.begin_write(Instant::now());
         let outcome = write();
-        self.end(Instant::now());
+        self.end_write(Instant::now());
         outcome
     }
 
     /// Runs a read and records its latency. Reads may run concurrently.
-    pub(crate) fn read<T>(&self, read: impl FnOnce() -> T) -> T {
+    pub(crate) fn time_read<T>(&self, read: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let outcome = read();
         self.record(begun, Instant::now());
         outcome
     }
 
-    fn begin(&self, now: Instant) {
+    fn begin_write(&self, now: Instant) {
         self.lock().write_started_at = Some(now);
     }
 
-    fn end(&self, now: Instant) {
+    fn end_write(&self, now: Instant) {
         let begun = self.lock().write_started_at.take();
         if let Some(begun) = begun {
             self.record(begun, now);
@@ -104,8 +102,10 @@ impl LatencyTracker {
     }
 
     fn record(&self, begun: Instant, now: Instant) {
-        self.lock()
-            .record(self.second(now), now.saturating_duration_since(begun));
+        self.lock().record(
+            self.seconds_since_start(now),
+            now.saturating_duration_since(begun),
+        );
     }
 
     /// Returns how long the write in progress has been running, or zero if there is none.
@@ -118,23 +118,25 @@ impl LatencyTracker {
     /// Returns the second-highest latency of the last minute, or the age of the write in progress if that is
     /// higher.
     pub(crate) fn recent_latency(&self, now: Instant) -> Duration {
-        let second = self.second(now);
+        let second = self.seconds_since_start(now);
         let under_way = self.write_in_progress_for(now);
         self.lock()
-            .second_longest((second + 1).saturating_sub(MINUTE)..second + 1)
+            .second_longest((second + 1).saturating_sub(SECONDS_PER_MINUTE)..second + 1)
             .max(under_way)
     }
 
     /// Returns the sustained latency: the minimum, over the last ten full minutes, of each minute's
     /// second-highest latency. Returns zero during the first ten minutes.
     pub(crate) fn sustained_latency(&self, now: Instant) -> Duration {
-        let minute = self.second(now) / MINUTE;
+        let minute = self.seconds_since_start(now) / SECONDS_PER_MINUTE;
         let Some(first) = minute.checked_sub(SUSTAINED_MINUTES) else {
             return Duration::ZERO;
         };
 
         let times = self.lock();
-        let of = |minute: u64| times.second_longest(minute * MINUTE..(minute + 1) * MINUTE);
+        let of = |minute: u64| {
+            times.second_longest(minute * SECONDS_PER_MINUTE..(minute + 1) * SECONDS_PER_MINUTE)
+        };
         (first..minute).map(of).min().unwrap_or_default()
     }
 }
@@ -153,8 +155,8 @@ mod tests {
         let at = |after: u64| start + ms(after);
         let delays = LatencyTracker::new(start);
         let write = |from: u64, to: u64| {
-            delays.begin(at(from));
-            delays.end(at(to));
+            delays.begin_write(at(from));
+            delays.end_write(at(to));
         };
         assert_eq!(delays.recent_latency(at(0)), ms(0));
 
@@ -185,7 +187,7 @@ mod tests {
     fn hung_write_is_reported_while_in_progress() {
         let start = Instant::now();
         let delays = LatencyTracker::new(start);
-        delays.begin(start);
+        delays.begin_write(start);
         assert_eq!(
             delays.recent_latency(start + Duration::from_secs(20)),
             Duration::from_secs(20)
@@ -195,7 +197,7 @@ mod tests {
             Duration::from_secs(20)
         );
 
-        delays.end(start + Duration::from_secs(20));
+        delays.end_write(start + Duration::from_secs(20));
         assert_eq!(
             delays.recent_latency(start + Duration::from_secs(20)),
             Duration::ZERO

@@ -17,9 +17,9 @@ use rustix::fs::OFlags;
 
 /// Alignment in bytes of the addresses, offsets and lengths of direct writes. A multiple of any disk's block
 /// size.
-const PAGE: usize = 4096;
+const PAGE_BYTES: usize = 4096;
 /// Size of the buffer in bytes. Longer writes are split.
-const BUFFER: usize = 4 << 20;
+const BUFFER_BYTES: usize = 4 << 20;
 
 /// A direct I/O writer with its own aligned buffer. Keeps one file open at a time.
 #[derive(Debug, Default)]
@@ -41,16 +41,16 @@ impl DirectWriter {
         offset: u64,
     ) -> io::Result<(usize, usize)> {
         let length: usize = parts.iter().map(Bytes::len).sum();
-        let head = (PAGE - (offset % PAGE as u64) as usize) % PAGE;
-        let middle = length.saturating_sub(head) / PAGE * PAGE;
+        let head = (PAGE_BYTES - (offset % PAGE_BYTES as u64) as usize) % PAGE_BYTES;
+        let middle = length.saturating_sub(head) / PAGE_BYTES * PAGE_BYTES;
         if middle == 0 || self.direct_handle(number, file).is_none() {
             return Ok((length, 0));
         }
 
         if self.buffer.is_empty() {
-            self.buffer = vec![0; BUFFER + PAGE];
+            self.buffer = vec![0; BUFFER_BYTES + PAGE_BYTES];
         }
-        let aligned = self.buffer.as_ptr().align_offset(PAGE);
+        let aligned = self.buffer.as_ptr().align_offset(PAGE_BYTES);
         let Some((_, Some(handle))) = &self.open else {
             return Ok((length, 0));
         };
@@ -59,7 +59,7 @@ impl DirectWriter {
         rest.skip(head);
         let mut done = 0;
         while done < middle {
-            let step_bytes = (middle - done).min(BUFFER);
+            let step_bytes = (middle - done).min(BUFFER_BYTES);
             let buffer = &mut self.buffer[aligned..aligned + step_bytes];
             rest.fill(buffer);
             match handle.write_all_at(buffer, offset + (head + done) as u64) {
@@ -171,7 +171,7 @@ mod tests {
             8192 - 5000,
             "the temporary files need a file system that has O_DIRECT"
         );
-        assert_eq!(tail, (5000 + bytes.len()) % PAGE);
+        assert_eq!(tail, (5000 + bytes.len()) % PAGE_BYTES);
 
         let mut read_back = vec![0; bytes.len()];
         file.read_exact_at(&mut read_back, 5000).unwrap();

@@ -16,20 +16,20 @@ const SEGMENT_MAGIC: [u8; 8] = *b"WMALLSEG";
 const VERSION: u8 = 2;
 
 /// Size in bytes of the fixed part of a record header, which precedes `meta`.
-pub(crate) const RECORD_FIXED: usize = 32;
+pub(crate) const RECORD_FIXED_HEADER_BYTES: usize = 32;
 /// Size in bytes of the segment header, which precedes the first record.
-pub(crate) const SEGMENT_HEADER: u64 = 64;
+pub(crate) const SEGMENT_HEADER_BYTES: u64 = 64;
 /// Size in bytes of the segment footer. The footer is a copy of the header, because no record can be verified
 /// without the header's nonce.
-pub(crate) const SEGMENT_FOOTER: u64 = SEGMENT_HEADER;
+pub(crate) const SEGMENT_FOOTER_BYTES: u64 = SEGMENT_HEADER_BYTES;
 /// Alignment of records in bytes.
-pub(crate) const ALIGN: u64 = 8;
+pub(crate) const RECORD_ALIGNMENT: u64 = 8;
 /// Reserved record kind of the sync marker, which only states that the data before it is durable.
-pub(crate) const KIND_MARK: u8 = 0xfe;
+pub(crate) const KIND_SYNC_MARKER: u8 = 0xfe;
 /// Reserved record kind of the seal, which closes a segment.
 pub(crate) const KIND_SEAL: u8 = 0xff;
 /// Bytes of each segment that are not available for records.
-pub(crate) const SEGMENT_OVERHEAD: u64 = SEGMENT_HEADER + SEAL_SIZE + SEGMENT_FOOTER;
+pub(crate) const SEGMENT_OVERHEAD: u64 = SEGMENT_HEADER_BYTES + SEAL_SIZE + SEGMENT_FOOTER_BYTES;
 /// Size of a seal record in bytes.
 pub(crate) const SEAL_SIZE: u64 = record_size(0, 0);
 
@@ -40,7 +40,7 @@ pub const MAX_PAYLOAD: usize = 64 << 20;
 
 /// Returns the on-disk size of a record in bytes, including padding.
 pub(crate) const fn record_size(meta: usize, payload: usize) -> u64 {
-    ((RECORD_FIXED + meta + 4 + payload + 4) as u64).next_multiple_of(ALIGN)
+    ((RECORD_FIXED_HEADER_BYTES + meta + 4 + payload + 4) as u64).next_multiple_of(RECORD_ALIGNMENT)
 }
 
 /// The CRC of a segment's nonce, which seeds the header checksums of the segment's records.
@@ -75,12 +75,12 @@ impl RecordHeader {
 
     /// Returns the offset of the payload within the record.
     pub(crate) fn payload_start(&self) -> u64 {
-        (RECORD_FIXED + self.meta_length + 4) as u64
+        (RECORD_FIXED_HEADER_BYTES + self.meta_length + 4) as u64
     }
 
     /// Encodes the header, `meta` and the checksum over both.
     pub(crate) fn encode(&self, meta: &[u8], salt: Salt) -> Vec<u8> {
-        let mut out = Vec::with_capacity(RECORD_FIXED + meta.len() + 4);
+        let mut out = Vec::with_capacity(RECORD_FIXED_HEADER_BYTES + meta.len() + 4);
         out.extend_from_slice(&RECORD_MAGIC);
         out.push(VERSION);
         out.push(self.kind);
@@ -96,9 +96,9 @@ impl RecordHeader {
         out
     }
 
-    /// Decodes the fixed part of the header. The checksum also covers `meta`, so [`check_meta`] verifies it
+    /// Decodes the fixed part of the header. The checksum also covers `meta`, so [`has_valid_header_checksum`] verifies it
     /// separately.
-    pub(crate) fn decode(bytes: &[u8; RECORD_FIXED], segment: u64) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8; RECORD_FIXED_HEADER_BYTES], segment: u64) -> Option<Self> {
         let u32_at =
             |i: usize| u32::from_le_bytes([bytes[i], bytes[i + 1], bytes[i + 2], bytes[i + 3]]);
         let u64_at = |i: usize| u64::from(u32_at(i)) | u64::from(u32_at(i + 4)) << 32;
@@ -127,7 +127,11 @@ impl RecordHeader {
 }
 
 /// Verifies the checksum over the fixed header and `meta`. `tail` is `meta` followed by the checksum.
-pub(crate) fn check_meta(fixed: &[u8; RECORD_FIXED], tail: &[u8], salt: Salt) -> bool {
+pub(crate) fn has_valid_header_checksum(
+    fixed: &[u8; RECORD_FIXED_HEADER_BYTES],
+    tail: &[u8],
+    salt: Salt,
+) -> bool {
     let Some((meta, crc)) = tail.split_last_chunk::<4>() else {
         return false;
     };
@@ -151,8 +155,8 @@ pub(crate) fn encode_segment_header(
     identity: &[u8; 16],
     number: u64,
     nonce: &[u8; 16],
-) -> [u8; SEGMENT_HEADER as usize] {
-    let mut out = [0u8; SEGMENT_HEADER as usize];
+) -> [u8; SEGMENT_HEADER_BYTES as usize] {
+    let mut out = [0u8; SEGMENT_HEADER_BYTES as usize];
     out[..8].copy_from_slice(&SEGMENT_MAGIC);
     out[8] = VERSION;
     out[16..32].copy_from_slice(identity);
@@ -171,7 +175,7 @@ pub fn segment_version(start: &[u8]) -> Option<u8> {
 /// Verifies a segment header against the expected identity and number, and returns its salt. Returns `None`
 /// if the header is corrupt.
 pub(crate) fn check_segment_header(
-    bytes: &[u8; SEGMENT_HEADER as usize],
+    bytes: &[u8; SEGMENT_HEADER_BYTES as usize],
     identity: &[u8; 16],
     number: u64,
 ) -> Result<Option<Salt>, OpenError> {
@@ -238,10 +242,18 @@ mod tests {
         let bytes = record.encode(b"me", salt);
         assert_eq!(hex(&bytes), RECORD_VECTOR);
 
-        let fixed = bytes.first_chunk::<RECORD_FIXED>().unwrap();
-        assert!(check_meta(fixed, &bytes[RECORD_FIXED..], salt));
+        let fixed = bytes.first_chunk::<RECORD_FIXED_HEADER_BYTES>().unwrap();
+        assert!(has_valid_header_checksum(
+            fixed,
+            &bytes[RECORD_FIXED_HEADER_BYTES..],
+            salt
+        ));
         assert!(
-            !check_meta(fixed, &bytes[RECORD_FIXED..], Salt::of(&[0; 16])),
+            !has_valid_header_checksum(
+                fixed,
+                &bytes[RECORD_FIXED_HEADER_BYTES..],
+                Salt::of(&[0; 16])
+            ),
             "of another segment"
         );
     }

@@ -27,16 +27,17 @@ impl IoFault {
     /// Classifies an I/O error.
     pub fn of(error: &io::Error) -> Self {
         // File systems that checksum their data return `EBADMSG` on a mismatch.
-        const MEDIUM: [Errno; 3] = [Errno::IO, Errno::NODATA, Errno::BADMSG];
-        const PROCESS: [Errno; 4] = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::AGAIN];
+        const MEDIA_ERRNOS: [Errno; 3] = [Errno::IO, Errno::NODATA, Errno::BADMSG];
+        const RESOURCE_ERRNOS: [Errno; 4] =
+            [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::AGAIN];
 
         let code = error.raw_os_error();
         let is = |errno: &Errno| Some(errno.raw_os_error()) == code;
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::Full,
             io::ErrorKind::OutOfMemory | io::ErrorKind::WouldBlock => Self::Process,
-            _ if MEDIUM.iter().any(is) => Self::Medium,
-            _ if PROCESS.iter().any(is) => Self::Process,
+            _ if MEDIA_ERRNOS.iter().any(is) => Self::Medium,
+            _ if RESOURCE_ERRNOS.iter().any(is) => Self::Process,
             _ => Self::Disk,
         }
     }

@@ -9,7 +9,8 @@ use crate::delays::LatencyTracker;
 use crate::disk::Disk;
 use crate::error::{AppendError, OpenError};
 use crate::format::{
-    KIND_MARK, MAX_META, MAX_PAYLOAD, SEGMENT_FOOTER, SEGMENT_HEADER, SEGMENT_OVERHEAD, record_size,
+    KIND_SYNC_MARKER, MAX_META, MAX_PAYLOAD, SEGMENT_FOOTER_BYTES, SEGMENT_HEADER_BYTES,
+    SEGMENT_OVERHEAD, record_size,
 };
 use crate::options::{Completion, Options, Record};
 use crate::position::Position;
@@ -127,7 +128,7 @@ impl Journal {
         let too_large = |r: &&Record| {
             r.meta.len() > MAX_META
                 || r.payload_length() > MAX_PAYLOAD
-                || r.kind >= KIND_MARK
+                || r.kind >= KIND_SYNC_MARKER
                 || r.size() > self.max_record_bytes
         };
         if let Some(record) = records.iter().find(too_large) {
@@ -157,8 +158,8 @@ impl Journal {
     /// Reads raw bytes from a segment, such as a payload whose position came from a replay or an append. The
     /// caller must verify the bytes.
     pub fn read(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        match self.segments.get(segment) {
-            Some(file) => self.read_latency.read(|| file.read_at(buffer, offset)),
+        match self.segments.segment_file(segment) {
+            Some(file) => self.read_latency.time_read(|| file.read_at(buffer, offset)),
             None => Err(io::Error::new(
                 io::ErrorKind::NotFound,
                 format!("segment {segment} not found"),
@@ -168,8 +169,10 @@ impl Journal {
 
     /// Reads `length` raw bytes from a segment into a new vector.
     pub fn read_vec(&self, segment: u64, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        match self.segments.get(segment) {
-            Some(file) => self.read_latency.read(|| file.read_vec(offset, length)),
+        match self.segments.segment_file(segment) {
+            Some(file) => self
+                .read_latency
+                .time_read(|| file.read_vec(offset, length)),
             None => Err(io::Error::new(
                 io::ErrorKind::NotFound,
                 format!("segment {segment} not found"),
@@ -181,20 +184,20 @@ impl Journal {
     /// [`crate::DiskFile::read_cached`].
     pub fn read_cached(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> bool {
         self.segments
-            .get(segment)
+            .segment_file(segment)
             .is_some_and(|file| file.read_cached(buffer, offset))
     }
 
     /// Evicts a range from the page cache, so that the next read goes to the disk.
     pub fn forget_cached(&self, segment: u64, offset: u64, length: usize) {
-        if let Some(file) = self.segments.get(segment) {
+        if let Some(file) = self.segments.segment_file(segment) {
             file.forget_cached(offset, length as u64);
         }
     }
 
     /// Returns the segment offset of a record's payload, given the record's position and `meta` length.
     pub fn payload_offset(position: Position, meta_length: usize) -> u64 {
-        position.offset + (crate::format::RECORD_FIXED + meta_length + 4) as u64
+        position.offset + (crate::format::RECORD_FIXED_HEADER_BYTES + meta_length + 4) as u64
     }
 
     /// Returns the number of bytes that a record occupies in its segment.
@@ -219,16 +222,16 @@ impl Journal {
         let opened = self.segments.segment(segment).ok_or_else(missing)?;
         // Both header copies are lost, so no record of this segment can be verified.
         let Some(salt) = opened.salt else {
-            let to = opened.file.size()?.saturating_sub(SEGMENT_FOOTER);
+            let to = opened.file.size()?.saturating_sub(SEGMENT_FOOTER_BYTES);
             damaged(Damage::Gap {
                 segment,
-                from: SEGMENT_HEADER,
+                from: SEGMENT_HEADER_BYTES,
                 to,
             });
             return Ok(());
         };
 
-        let mut scanner = Scanner::new(&opened, salt, segment, SEGMENT_HEADER, false)?;
+        let mut scanner = Scanner::new(&opened, salt, segment, SEGMENT_HEADER_BYTES, false)?;
         loop {
             let position = Position {
                 segment,
@@ -236,8 +239,8 @@ impl Journal {
             };
             match scanner.peek()? {
                 ScanStep::Record(header) => {
-                    if header.kind != KIND_MARK {
-                        visit(scanner.found(position, &header))
+                    if header.kind != KIND_SYNC_MARKER {
+                        visit(scanner.describe_record(position, &header))
                             .map_err(|why| OpenError::Rejected { position, why })?;
                     }
                     scanner.offset += header.size();
@@ -255,14 +258,16 @@ impl Journal {
     /// records again.
     pub fn retire(&self, segment: u64) -> io::Result<()> {
         match self.segments.numbers().last() {
-            Some(&newest) if segment < newest => self.segments.retire(&[segment]),
+            Some(&newest) if segment < newest => self.segments.delete_segments(&[segment]),
             _ => Ok(()),
         }
     }
 
     /// Returns the size of a segment in bytes, or 0 if it does not exist.
     pub fn segment_bytes(&self, segment: u64) -> io::Result<u64> {
-        self.segments.get(segment).map_or(Ok(0), |file| file.size())
+        self.segments
+            .segment_file(segment)
+            .map_or(Ok(0), |file| file.size())
     }
 
     /// Durably deletes all segments numbered below `segment`. Never deletes the newest segment.
@@ -302,7 +307,7 @@ impl Journal {
     /// Returns the write or sync error that has fenced the journal, if any. A fenced journal
     /// accepts no more appends.
     pub fn fenced(&self) -> Option<String> {
-        self.queue.fenced()
+        self.queue.fence_reason()
     }
 }
 

@@ -16,7 +16,7 @@ use crate::direct::DirectWriter;
 use crate::disk::{Disk, DiskFile};
 
 /// Linux accepts at most this many parts in one vectored write.
-const MAX_PARTS: usize = 1024;
+const MAX_BUFFERS_PER_WRITE: usize = 1024;
 
 /// A [`Disk`] on the file system.
 #[derive(Debug)]
@@ -140,15 +140,18 @@ impl Disk for RealDisk {
 
 /// Allocates `size` zero bytes for a new file. Writes zeros if the file system does not support `fallocate`.
 fn allocate(file: &File, size: u64) -> io::Result<()> {
-    const BLOCK: u64 = 1 << 20;
+    const ZERO_FILL_STEP_BYTES: u64 = 1 << 20;
     match rustix::fs::fallocate(file, FallocateFlags::empty(), 0, size) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => {}
         outcome => return Ok(outcome?),
     }
 
-    let zeros = vec![0; BLOCK as usize];
+    let zeros = vec![0; ZERO_FILL_STEP_BYTES as usize];
     for offset in (0..size).step_by(zeros.len()) {
-        file.write_all_at(&zeros[..BLOCK.min(size - offset) as usize], offset)?;
+        file.write_all_at(
+            &zeros[..ZERO_FILL_STEP_BYTES.min(size - offset) as usize],
+            offset,
+        )?;
     }
     Ok(())
 }
@@ -165,7 +168,7 @@ impl DiskFile for RealFile {
         let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|p| IoSlice::new(p)).collect();
         let mut slices = &mut slices[..];
         while !slices.is_empty() {
-            let count = slices.len().min(MAX_PARTS);
+            let count = slices.len().min(MAX_BUFFERS_PER_WRITE);
             match rustix::io::pwritev(&self.file, &slices[..count], offset) {
                 Ok(0) if slices[..count].iter().all(|s| s.is_empty()) => {
                     slices = &mut slices[count..]
@@ -199,12 +202,14 @@ impl DiskFile for RealFile {
     /// it, and a later write dirties the whole folio. After one large write of zeros, each small
     /// record would therefore dirty megabytes.
     fn write_zeros(&self, mut range: Range<u64>) -> io::Result<()> {
-        const FOLIO: u64 = 16 << 10;
+        const MAX_FOLIO_BYTES: u64 = 16 << 10;
 
         while !range.is_empty() {
-            let end = (range.start + 1).next_multiple_of(FOLIO).min(range.end);
+            let end = (range.start + 1)
+                .next_multiple_of(MAX_FOLIO_BYTES)
+                .min(range.end);
             self.file.write_all_at(
-                &[0; FOLIO as usize][..(end - range.start) as usize],
+                &[0; MAX_FOLIO_BYTES as usize][..(end - range.start) as usize],
                 range.start,
             )?;
             range.start = end;

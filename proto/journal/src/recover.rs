@@ -21,21 +21,22 @@ use bytes::Bytes;
 use crate::disk::DiskFile;
 use crate::error::OpenError;
 use crate::format::{
-    ALIGN, KIND_MARK, MAX_META, MAX_PAYLOAD, SEAL_SIZE, SEGMENT_FOOTER, SEGMENT_HEADER, Salt,
-    check_segment_header, parse_segment_name, record_size, segment_name,
+    KIND_SYNC_MARKER, MAX_META, MAX_PAYLOAD, RECORD_ALIGNMENT, SEAL_SIZE, SEGMENT_FOOTER_BYTES,
+    SEGMENT_HEADER_BYTES, Salt, check_segment_header, parse_segment_name, record_size,
+    segment_name,
 };
 use crate::io_fault::is_unreadable;
 use crate::options::{BATCH_BYTES, Options};
 use crate::position::Position;
 use crate::retired::RetiredList;
 use crate::scan::{Found, IO_BLOCK, ScanStep, Scanner};
-use crate::segment::{Segment, Segments, Tail};
+use crate::segment::{AppendCursor, Segment, Segments};
 
 /// Maximum distance in bytes that a partly written batch can extend past a bad record.
 const MAX_TORN_BYTES: u64 = BATCH_BYTES + record_size(MAX_META, MAX_PAYLOAD);
 
 /// Bytes zeroed per write. A multiple of `IO_BLOCK`.
-const CLEAR_STEP: u64 = 1 << 20;
+const BYTES_ZEROED_PER_WRITE: u64 = 1 << 20;
 
 /// Damage that a replay or a scan skipped.
 #[derive(Debug)]
@@ -69,7 +70,7 @@ pub(crate) fn recover(
     segments: &Segments,
     options: &Options,
     visitor: &mut RecoveryVisitor<'_>,
-) -> Result<Option<Tail>, OpenError> {
+) -> Result<Option<AppendCursor>, OpenError> {
     let numbers = list_live_segments(segments, visitor)?;
     let mut tail = None;
     for (i, &number) in numbers.iter().enumerate() {
@@ -98,7 +99,7 @@ pub(crate) fn recover(
             let size =
                 report_lost_segment(&segment, number, last || from.segment <= number, visitor)?;
             let salt = Salt::of(&[0; 16]);
-            tail = last.then(|| Tail {
+            tail = last.then(|| AppendCursor {
                 segment: number,
                 file: segment.file,
                 salt,
@@ -109,9 +110,9 @@ pub(crate) fn recover(
         };
 
         let start = match from.segment.cmp(&number) {
-            std::cmp::Ordering::Less => SEGMENT_HEADER,
-            std::cmp::Ordering::Equal => from.offset.max(SEGMENT_HEADER),
-            std::cmp::Ordering::Greater if last => SEGMENT_HEADER,
+            std::cmp::Ordering::Less => SEGMENT_HEADER_BYTES,
+            std::cmp::Ordering::Equal => from.offset.max(SEGMENT_HEADER_BYTES),
+            std::cmp::Ordering::Greater if last => SEGMENT_HEADER_BYTES,
             std::cmp::Ordering::Greater => continue,
         };
         tail = replay_segment(&segment, salt, number, start, last, visitor)?;
@@ -140,9 +141,9 @@ fn read_header(
     let mut found = [None, None];
     for (found, at) in found
         .iter_mut()
-        .zip([0, size.saturating_sub(SEGMENT_FOOTER)])
+        .zip([0, size.saturating_sub(SEGMENT_FOOTER_BYTES)])
     {
-        let mut header = [0u8; SEGMENT_HEADER as usize];
+        let mut header = [0u8; SEGMENT_HEADER_BYTES as usize];
         match file.read_at(&mut header, at) {
             Err(error) if is_unreadable(&error) || error.kind() == io::ErrorKind::UnexpectedEof => {
             }
@@ -155,7 +156,7 @@ fn read_header(
     let [first, second] = found;
 
     // If the block that contains the footer is unreadable, records cannot be written into it.
-    let footer = size.saturating_sub(SEGMENT_FOOTER) / IO_BLOCK * IO_BLOCK;
+    let footer = size.saturating_sub(SEGMENT_FOOTER_BYTES) / IO_BLOCK * IO_BLOCK;
     let appendable = match file.read_vec(footer, (size - footer) as usize) {
         Err(error) if is_unreadable(&error) => false,
         read => read.map(|_| true)?,
@@ -197,11 +198,11 @@ fn report_lost_segment(
         });
     };
 
-    let to = segment.file.size()?.saturating_sub(SEGMENT_FOOTER);
+    let to = segment.file.size()?.saturating_sub(SEGMENT_FOOTER_BYTES);
     if is_replayed {
         damaged(Damage::Gap {
             segment: number,
-            from: SEGMENT_HEADER,
+            from: SEGMENT_HEADER_BYTES,
             to,
         });
     }
@@ -290,12 +291,12 @@ fn replay_segment(
     start: u64,
     last: bool,
     visitor: &mut RecoveryVisitor<'_>,
-) -> Result<Option<Tail>, OpenError> {
+) -> Result<Option<AppendCursor>, OpenError> {
     // Verify payload checksums only in the last segment. A payload in an earlier, sealed segment is
     // verified when it is read.
     let mut scanner = Scanner::new(opened, salt, segment, start, last)?;
     let tail = |offset, size| {
-        Some(Tail {
+        Some(AppendCursor {
             segment,
             file: opened.file.clone(),
             salt,
@@ -311,8 +312,8 @@ fn replay_segment(
         };
         match scanner.peek()? {
             ScanStep::Record(header) => {
-                if header.kind != KIND_MARK {
-                    (visitor.replay)(scanner.found(position, &header))
+                if header.kind != KIND_SYNC_MARKER {
+                    (visitor.replay)(scanner.describe_record(position, &header))
                         .map_err(|why| OpenError::Rejected { position, why })?;
                 }
                 scanner.offset += header.size();
@@ -392,14 +393,14 @@ pub(crate) fn skip_damage(
             segment,
             offset: from,
         };
-        damaged(Damage::Payload(scanner.found(position, &header)));
+        damaged(Damage::Payload(scanner.describe_record(position, &header)));
         scanner.offset = from + header.size();
         return Ok(());
     }
 
-    let mut at = from + ALIGN;
+    let mut at = from + RECORD_ALIGNMENT;
     while at < scanner.size() && scanner.record_at(at)?.is_none() {
-        at += ALIGN;
+        at += RECORD_ALIGNMENT;
     }
 
     let to = at.min(scanner.size());
@@ -419,13 +420,13 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<ScanStop,
 
     let mut dirty_end = tail;
     let mut at = tail;
-    while at + ALIGN <= end {
-        if unwritten.start <= at && at + ALIGN <= unwritten.end {
-            at = unwritten.end / ALIGN * ALIGN;
+    while at + RECORD_ALIGNMENT <= end {
+        if unwritten.start <= at && at + RECORD_ALIGNMENT <= unwritten.end {
+            at = unwritten.end / RECORD_ALIGNMENT * RECORD_ALIGNMENT;
             continue;
         }
 
-        let word = scanner.bytes(at, ALIGN as usize)?;
+        let word = scanner.read_bytes_at(at, RECORD_ALIGNMENT as usize)?;
         if word.is_none() {
             // Overwrite the whole unreadable block, so that the disk remaps it. Skip the last block: it
             // contains the footer, and its segment is about to be sealed anyway.
@@ -436,7 +437,7 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<ScanStop,
                 dirty_end
             };
         } else if word.is_some_and(|w| w.iter().any(|&b| b != 0)) {
-            dirty_end = at + ALIGN;
+            dirty_end = at + RECORD_ALIGNMENT;
             // Check only the header, because the payload may be torn too.
             if scanner
                 .record_at(at)?
@@ -447,10 +448,10 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<ScanStop,
         } else {
             // Skip runs of zeros. Most of a segment is usually unwritten, and checking it word by word would
             // add seconds to start-up.
-            at += scanner.zeros_from(at);
+            at += scanner.count_zero_bytes_at(at);
             continue;
         }
-        at += ALIGN;
+        at += RECORD_ALIGNMENT;
     }
 
     Ok(ScanStop::Torn(dirty_end))
@@ -459,12 +460,15 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<ScanStop,
 /// Zeroes the remains of a torn batch, so that they cannot be mistaken for a record later.
 fn zero_torn_tail(file: &Arc<dyn DiskFile>, tail: u64, dirty_end: u64) -> Result<(), OpenError> {
     if dirty_end > tail {
-        let zeros = Bytes::from(vec![0u8; CLEAR_STEP.min(dirty_end - tail) as usize]);
+        let zeros = Bytes::from(vec![
+            0u8;
+            BYTES_ZEROED_PER_WRITE.min(dirty_end - tail) as usize
+        ]);
         let mut at = tail;
         while at < dirty_end {
             // Every step after the first is block-aligned, so that an unreadable block is overwritten either
             // completely or not at all.
-            let n = (at / IO_BLOCK * IO_BLOCK + CLEAR_STEP).min(dirty_end) - at;
+            let n = (at / IO_BLOCK * IO_BLOCK + BYTES_ZEROED_PER_WRITE).min(dirty_end) - at;
             file.write_at(&[zeros.slice(..n as usize)], at)?;
             at += n;
         }

@@ -13,8 +13,8 @@ use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::io_fault::is_unreadable;
 
-const NAME: &str = "retired";
-const TEMPORARY: &str = "retired.new";
+const FILE_NAME: &str = "retired";
+const TEMPORARY_FILE_NAME: &str = "retired.new";
 const MAGIC: [u8; 8] = *b"WMALLRET";
 const VERSION: u8 = 1;
 /// Size in bytes of the header: magic, version, padding, `first` and the entry count.
@@ -100,7 +100,7 @@ impl RetiredList {
     }
 
     pub(crate) fn load(disk: &dyn Disk) -> Result<Option<Self>, OpenError> {
-        let file = match disk.open(NAME) {
+        let file = match disk.open(FILE_NAME) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error.into()),
@@ -121,17 +121,17 @@ impl RetiredList {
     }
 
     pub(crate) fn save(&self, disk: &dyn Disk) -> io::Result<()> {
-        match disk.remove(TEMPORARY) {
+        match disk.remove(TEMPORARY_FILE_NAME) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
 
         let bytes = self.encode();
-        let file = disk.create(TEMPORARY, bytes.len() as u64)?;
+        let file = disk.create(TEMPORARY_FILE_NAME, bytes.len() as u64)?;
         file.write_at(&[Bytes::from(bytes)], 0)?;
         file.sync_all()?;
 
-        disk.rename(TEMPORARY, NAME)?;
+        disk.rename(TEMPORARY_FILE_NAME, FILE_NAME)?;
         disk.sync_dir()
     }
 }

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile};
 use crate::format::{
-    ALIGN, KIND_SEAL, RECORD_FIXED, RECORD_MAGIC, RecordHeader, SEGMENT_FOOTER, Salt, check_meta,
-    segment_name,
+    KIND_SEAL, RECORD_ALIGNMENT, RECORD_FIXED_HEADER_BYTES, RECORD_MAGIC, RecordHeader,
+    SEGMENT_FOOTER_BYTES, Salt, has_valid_header_checksum, segment_name,
 };
 use crate::io_fault::is_unreadable;
 use crate::position::Position;
@@ -24,7 +24,7 @@ const READ_AHEAD: usize = 256 << 10;
 /// fail.
 pub(crate) const IO_BLOCK: u64 = 4096;
 /// Maximum number of unreadable blocks in one segment.
-const MAX_UNREADABLE: usize = 1024;
+const MAX_UNREADABLE_BLOCKS: usize = 1024;
 
 /// A record found by a replay or a scan.
 #[derive(Debug)]
@@ -84,7 +84,7 @@ impl Scanner {
         offset: u64,
         verify_payload: bool,
     ) -> io::Result<Self> {
-        let size = file.size()?.saturating_sub(SEGMENT_FOOTER);
+        let size = file.size()?.saturating_sub(SEGMENT_FOOTER_BYTES);
         Ok(Self {
             file: file.clone(),
             salt,
@@ -129,7 +129,7 @@ impl Scanner {
     }
 
     /// Builds the owner's view of the record just read, borrowing its `meta` from the scanner.
-    pub(crate) fn found(&self, position: Position, header: &RecordHeader) -> Found<'_> {
+    pub(crate) fn describe_record(&self, position: Position, header: &RecordHeader) -> Found<'_> {
         Found {
             position,
             kind: header.kind,
@@ -146,16 +146,16 @@ impl Scanner {
         // unreadable block, and would then report this offset as unreadable even though no record
         // starts here.
         if self
-            .bytes(at, RECORD_MAGIC.len())?
+            .read_bytes_at(at, RECORD_MAGIC.len())?
             .is_none_or(|magic| magic != RECORD_MAGIC)
         {
             return Ok(None);
         }
 
-        let Some(fixed) = self.bytes(at, RECORD_FIXED)? else {
+        let Some(fixed) = self.read_bytes_at(at, RECORD_FIXED_HEADER_BYTES)? else {
             return Ok(None);
         };
-        let Some(fixed) = fixed.first_chunk::<RECORD_FIXED>().copied() else {
+        let Some(fixed) = fixed.first_chunk::<RECORD_FIXED_HEADER_BYTES>().copied() else {
             return Ok(None);
         };
         let Some(header) = RecordHeader::decode(&fixed, self.segment) else {
@@ -167,8 +167,11 @@ impl Scanner {
             return Ok(None);
         }
 
-        let tail = self.bytes(at + RECORD_FIXED as u64, header.meta_length + 4)?;
-        let Some(tail) = tail.filter(|t| check_meta(&fixed, t, salt)) else {
+        let tail = self.read_bytes_at(
+            at + RECORD_FIXED_HEADER_BYTES as u64,
+            header.meta_length + 4,
+        )?;
+        let Some(tail) = tail.filter(|t| has_valid_header_checksum(&fixed, t, salt)) else {
             return Ok(None);
         };
 
@@ -183,7 +186,7 @@ impl Scanner {
         let mut crc = 0;
         while left > 0 {
             let n = left.min(READ_AHEAD);
-            let Some(bytes) = self.bytes(at, n)? else {
+            let Some(bytes) = self.read_bytes_at(at, n)? else {
                 return Ok(false);
             };
             crc = crc32c::crc32c_append(crc, bytes);
@@ -192,13 +195,13 @@ impl Scanner {
         }
 
         Ok(self
-            .bytes(at, 4)?
+            .read_bytes_at(at, 4)?
             .is_some_and(|stored| stored == crc.to_le_bytes()))
     }
 
     /// Returns `n` bytes at offset `at`, from the read-ahead window if possible. Returns `None` if the range
     /// is unreadable or extends past the record area.
-    pub(crate) fn bytes(&mut self, at: u64, n: usize) -> io::Result<Option<&[u8]>> {
+    pub(crate) fn read_bytes_at(&mut self, at: u64, n: usize) -> io::Result<Option<&[u8]>> {
         if at + n as u64 > self.size {
             return Ok(None);
         }
@@ -225,12 +228,12 @@ impl Scanner {
     }
 
     /// Returns how many zero bytes the caller can skip at offset `at`, looking only at the
-    /// read-ahead window. The result is a multiple of [`ALIGN`], and at least `ALIGN`. The caller
-    /// must already have read the first `ALIGN` bytes and found them to be zero.
-    pub(crate) fn zeros_from(&self, at: u64) -> u64 {
+    /// read-ahead window. The result is a multiple of [`RECORD_ALIGNMENT`], and at least `RECORD_ALIGNMENT`. The caller
+    /// must already have read the first `RECORD_ALIGNMENT` bytes and found them to be zero.
+    pub(crate) fn count_zero_bytes_at(&self, at: u64) -> u64 {
         // Unreadable bytes appear as zeros in the window, so do not skip ahead.
         if !self.unreadable.is_empty() {
-            return ALIGN;
+            return RECORD_ALIGNMENT;
         }
 
         let read = usize::try_from(at - self.window_start)
@@ -238,14 +241,14 @@ impl Scanner {
             .and_then(|start| self.window.get(start..));
         let words = read
             .unwrap_or_default()
-            .as_chunks::<{ ALIGN as usize }>()
+            .as_chunks::<{ RECORD_ALIGNMENT as usize }>()
             .0
             .iter();
         (words
-            .take_while(|word| **word == [0; ALIGN as usize])
+            .take_while(|word| **word == [0; RECORD_ALIGNMENT as usize])
             .count() as u64
-            * ALIGN)
-            .max(ALIGN)
+            * RECORD_ALIGNMENT)
+            .max(RECORD_ALIGNMENT)
     }
 
     /// Returns whether the range overlaps a block that is known to be unreadable.
@@ -273,7 +276,7 @@ impl Scanner {
                             "the disk cannot read a block of a journal segment"
                         );
                     }
-                    if self.unreadable.len() > MAX_UNREADABLE {
+                    if self.unreadable.len() > MAX_UNREADABLE_BLOCKS {
                         return Err(io::Error::new(
                             why.kind(),
                             format!("too many unreadable blocks in one segment: {why}"),

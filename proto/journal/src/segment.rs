@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use bytes::Bytes;
 
 use crate::disk::{Disk, DiskFile};
-use crate::format::{SEGMENT_FOOTER, Salt, encode_segment_header, segment_name};
+use crate::format::{SEGMENT_FOOTER_BYTES, Salt, encode_segment_header, segment_name};
 use crate::options::Nonces;
 use crate::retired::RetiredList;
 
@@ -69,7 +69,7 @@ impl Segments {
             .cloned()
     }
 
-    pub(crate) fn get(&self, number: u64) -> Option<Arc<dyn DiskFile>> {
+    pub(crate) fn segment_file(&self, number: u64) -> Option<Arc<dyn DiskFile>> {
         self.segment(number).map(|segment| segment.file)
     }
 
@@ -94,7 +94,7 @@ impl Segments {
     }
 
     /// Second step of adding a segment: writes the header at both ends and fsyncs the file.
-    pub(crate) fn prepare(
+    pub(crate) fn write_headers(
         &self,
         number: u64,
         size: u64,
@@ -103,7 +103,7 @@ impl Segments {
         let nonce = (self.nonce)(number);
         let header = Bytes::copy_from_slice(&encode_segment_header(&self.identity, number, &nonce));
         file.write_at(std::slice::from_ref(&header), 0)?;
-        file.write_at(&[header], size - SEGMENT_FOOTER)?;
+        file.write_at(&[header], size - SEGMENT_FOOTER_BYTES)?;
         file.sync_all()?;
         Ok(Salt::of(&nonce))
     }
@@ -123,19 +123,19 @@ impl Segments {
     }
 
     /// Returns the total size of all segments in bytes.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub(crate) fn total_bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
     /// Removes every segment below `number`.
     pub(crate) fn retire_below(&self, number: u64) -> io::Result<()> {
         let old: Vec<u64> = self.numbers().into_iter().filter(|&n| n < number).collect();
-        self.retire(&old)
+        self.delete_segments(&old)
     }
 
     /// Records the segments durably in the retired list, then unlinks them, oldest first. Removing the oldest
     /// segments needs no list, because a crash part-way through leaves no gap.
-    pub(crate) fn retire(&self, gone: &[u64]) -> io::Result<()> {
+    pub(crate) fn delete_segments(&self, gone: &[u64]) -> io::Result<()> {
         if gone.is_empty() {
             return Ok(());
         }
@@ -169,7 +169,7 @@ fn temporary_name(number: u64) -> String {
 }
 
 /// The position at which the next record will be written.
-pub(crate) struct Tail {
+pub(crate) struct AppendCursor {
     pub(crate) segment: u64,
     pub(crate) file: Arc<dyn DiskFile>,
     pub(crate) salt: Salt,

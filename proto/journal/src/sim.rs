@@ -81,7 +81,7 @@ struct SimFile {
 struct Rng(u64);
 
 impl Rng {
-    fn roll(&mut self, sides: usize) -> usize {
+    fn next_below(&mut self, sides: usize) -> usize {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -118,15 +118,19 @@ impl DiskState {
 }
 
 impl DiskState {
-    fn unreadable_in(&self, file: usize, bytes: Range<usize>) -> impl Iterator<Item = usize> {
+    fn unreadable_sectors_in(
+        &self,
+        file: usize,
+        bytes: Range<usize>,
+    ) -> impl Iterator<Item = usize> {
         let sectors = (file, bytes.start / SECTOR)..(file, bytes.end.div_ceil(SECTOR));
         self.unreadable.range(sectors).map(|(_, sector)| *sector)
     }
 
     /// Makes fully overwritten sectors readable again. A partial overwrite of an unreadable sector fails,
     /// because the sector would have to be read first.
-    fn overwrite(&mut self, file: usize, bytes: Range<usize>) -> io::Result<()> {
-        let sectors: Vec<usize> = self.unreadable_in(file, bytes.clone()).collect();
+    fn repair_overwritten_sectors(&mut self, file: usize, bytes: Range<usize>) -> io::Result<()> {
+        let sectors: Vec<usize> = self.unreadable_sectors_in(file, bytes.clone()).collect();
         for sector in sectors {
             let end = ((sector + 1) * SECTOR).min(self.files[file].volatile.len());
             if sector * SECTOR < bytes.start || end > bytes.end {
@@ -170,7 +174,7 @@ impl SimDisk {
             .collect();
 
         let mut entries = world.durable_entries.clone();
-        if how != Crash::Drop && rng.roll(2) == 0 {
+        if how != Crash::Drop && rng.next_below(2) == 0 {
             entries = world.entries.clone();
         }
 
@@ -243,11 +247,11 @@ fn after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileState {
 
     let kept = match how {
         Crash::Drop => 0,
-        Crash::Tear => rng.roll(sectors.len() + 1),
+        Crash::Tear => rng.next_below(sectors.len() + 1),
         Crash::Reorder => sectors.len(),
     };
     for (offset, data) in sectors.into_iter().take(kept) {
-        if how == Crash::Tear || rng.roll(2) == 0 {
+        if how == Crash::Tear || rng.next_below(2) == 0 {
             durable[offset..offset + data.len()].copy_from_slice(data);
         }
     }
@@ -326,7 +330,7 @@ impl DiskFile for SimFile {
         let outcome = world.begin_operation();
         let data = parts.concat();
         let start = offset as usize;
-        world.overwrite(self.index, start..start + data.len())?;
+        world.repair_overwritten_sectors(self.index, start..start + data.len())?;
 
         let file = &mut world.files[self.index];
         file.volatile[start..start + data.len()].copy_from_slice(&data);
@@ -341,7 +345,7 @@ impl DiskFile for SimFile {
         let file = &world.files[self.index];
         let start = offset as usize;
         if world
-            .unreadable_in(self.index, start..start + buffer.len())
+            .unreadable_sectors_in(self.index, start..start + buffer.len())
             .next()
             .is_some()
         {

@@ -14,36 +14,36 @@ use crate::delays::LatencyTracker;
 use crate::disk::DiskFile;
 use crate::error::AppendError;
 use crate::format::{
-    KIND_MARK, KIND_SEAL, RecordHeader, SEAL_SIZE, SEGMENT_FOOTER, SEGMENT_HEADER,
-    SEGMENT_OVERHEAD, Salt,
+    KIND_SEAL, KIND_SYNC_MARKER, RecordHeader, SEAL_SIZE, SEGMENT_FOOTER_BYTES,
+    SEGMENT_HEADER_BYTES, SEGMENT_OVERHEAD, Salt,
 };
 use crate::io_fault::IoFault;
 use crate::options::{BATCH_BYTES, Completion, Record};
 use crate::position::Position;
-use crate::segment::{Segment, Segments, Tail};
+use crate::segment::{AppendCursor, Segment, Segments};
 
 /// Maximum number of appends in a batch.
-const BATCH_APPENDS: usize = 128;
+const MAX_APPENDS_PER_BATCH: usize = 128;
 /// Only a batch smaller than this many bytes also zero-fills the space after itself, which makes
 /// later syncs cheaper. Larger batches gain too little from that.
-const SMALL_BATCH: u64 = 256 << 10;
+const ZERO_FILL_MAX_BATCH_BYTES: u64 = 256 << 10;
 /// The space after the last record is zero-filled in advance only while the mean batch is smaller
 /// than this many bytes. Otherwise the space of every large batch would be written twice: first
 /// with zeros, then with data.
-const SMALL_MEAN: u64 = 128 << 10;
+const ZERO_FILL_MAX_MEAN_BATCH_BYTES: u64 = 128 << 10;
 /// Smoothing factor of the mean batch size: the latest batch has a weight of one in this many.
-const MEAN_SMOOTHING: u64 = 8;
+const MEAN_BATCH_SMOOTHING_FACTOR: u64 = 8;
 /// Minimum size in bytes at which a record with `Record::cold` set is written with direct I/O,
 /// bypassing the page cache.
 const DIRECT_IO_MIN_BYTES: u64 = 192 << 10;
 /// Bytes of zeros to write ahead of the tail.
-const ZERO_AHEAD: u64 = 2 << 20;
+const ZERO_FILL_AHEAD_BYTES: u64 = 2 << 20;
 /// Idle time after which a sync marker is written after the last batch.
 const SYNC_MARKER_DELAY: Duration = Duration::from_millis(50);
 /// Minimum interval between warnings about resource exhaustion.
 const WARN_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of queued appends, regardless of their size.
-const QUEUE_APPENDS: usize = 8192;
+const MAX_QUEUED_APPENDS: usize = 8192;
 
 /// A queued group of records, which are written to one segment and acknowledged together.
 pub(crate) struct QueuedAppend {
@@ -103,7 +103,7 @@ impl AppendQueue {
 
         // An empty queue accepts an append of any size, so the limit never rejects one permanently.
         let full = !state.appends.is_empty() && state.bytes + bytes > self.limit;
-        if full || state.appends.len() >= QUEUE_APPENDS {
+        if full || state.appends.len() >= MAX_QUEUED_APPENDS {
             return Err((append, AppendError::Busy));
         }
 
@@ -143,7 +143,9 @@ impl AppendQueue {
         let mut bytes = 0;
         while let Some(next) = state.appends.front() {
             let size = next.bytes();
-            if !batch.is_empty() && (bytes + size > BATCH_BYTES || batch.len() >= BATCH_APPENDS) {
+            if !batch.is_empty()
+                && (bytes + size > BATCH_BYTES || batch.len() >= MAX_APPENDS_PER_BATCH)
+            {
                 break;
             }
             bytes += size;
@@ -155,14 +157,14 @@ impl AppendQueue {
     }
 
     /// Rejects all future appends, and returns the queued appends for the caller to fail.
-    fn fence(&self, why: &str) -> Vec<QueuedAppend> {
+    fn stop_accepting_and_drain(&self, why: &str) -> Vec<QueuedAppend> {
         let mut state = self.lock();
         state.fenced = Some(why.to_string());
         state.bytes = 0;
         state.appends.drain(..).collect()
     }
 
-    pub(crate) fn fenced(&self) -> Option<String> {
+    pub(crate) fn fence_reason(&self) -> Option<String> {
         self.lock().fenced.clone()
     }
 
@@ -178,7 +180,7 @@ pub(crate) struct Writer {
     queue: Arc<AppendQueue>,
     write_latency: Arc<LatencyTracker>,
     limits: Limits,
-    tail: Option<Tail>,
+    tail: Option<AppendCursor>,
     /// Offset up to which the current segment is known to be durable. Excludes a trailing sync marker.
     synced: u64,
     /// Whether the last batch still needs a sync marker.
@@ -215,7 +217,7 @@ impl Writer {
         queue: Arc<AppendQueue>,
         write_latency: Arc<LatencyTracker>,
         limits: Limits,
-        tail: Option<Tail>,
+        tail: Option<AppendCursor>,
     ) -> Self {
         // Recovery has already synced everything up to the tail.
         let synced = tail.as_ref().map_or(0, |t| t.offset);
@@ -243,7 +245,7 @@ impl Writer {
             // The appends that fit in the current segment share one sync. The rest continue in a new segment.
             let mut rest = VecDeque::from(batch);
             while !rest.is_empty() {
-                match self.write_some(&mut rest) {
+                match self.write_appends_that_fit(&mut rest) {
                     Ok(()) => {}
                     // Fail only the first append. The next may be smaller, or allowed to use the reserve.
                     Err(BatchError::Full) => {
@@ -252,13 +254,13 @@ impl Writer {
                         }
                     }
                     Err(BatchError::Busy(error)) => {
-                        self.warn(&error);
+                        self.warn_of_resource_exhaustion(&error);
                         if let Some(append) = rest.pop_front() {
                             (append.done)(Err(AppendError::Busy));
                         }
                     }
                     Err(BatchError::Fence(error)) => {
-                        self.fence(rest, &error);
+                        self.fence_and_fail_appends(rest, &error);
                         self.needs_sync_marker = false;
                         break;
                     }
@@ -272,12 +274,15 @@ impl Writer {
     }
 
     /// Writes and syncs as many appends as fit in the segment, and acknowledges them.
-    fn write_some(&mut self, appends: &mut VecDeque<QueuedAppend>) -> Result<(), BatchError> {
+    fn write_appends_that_fit(
+        &mut self,
+        appends: &mut VecDeque<QueuedAppend>,
+    ) -> Result<(), BatchError> {
         let Some(first) = appends.front() else {
             return Ok(());
         };
         self.make_room(first.bytes(), first.maintenance)?;
-        let in_reserve = self.in_reserve();
+        let in_reserve = self.is_using_reserved_space();
         let Some(tail) = &mut self.tail else {
             return Ok(());
         };
@@ -315,17 +320,20 @@ impl Writer {
         }
 
         // The first write to a preallocated block makes the next sync commit the file system's own
-        // journal, which is slow. A small batch therefore also fills the next `ZERO_AHEAD` bytes
+        // journal, which is slow. A small batch therefore also fills the next `ZERO_FILL_AHEAD_BYTES` bytes
         // with zeros. The following few hundred batches overwrite those zeros and avoid the cost.
         let mut zeros = offset..offset;
-        self.mean_batch =
-            (self.mean_batch * (MEAN_SMOOTHING - 1) + offset - start) / MEAN_SMOOTHING;
-        if offset > self.zeroed && offset - start < SMALL_BATCH && self.mean_batch < SMALL_MEAN {
-            zeros.end += ZERO_AHEAD.min(tail.size - offset);
+        self.mean_batch = (self.mean_batch * (MEAN_BATCH_SMOOTHING_FACTOR - 1) + offset - start)
+            / MEAN_BATCH_SMOOTHING_FACTOR;
+        if offset > self.zeroed
+            && offset - start < ZERO_FILL_MAX_BATCH_BYTES
+            && self.mean_batch < ZERO_FILL_MAX_MEAN_BATCH_BYTES
+        {
+            zeros.end += ZERO_FILL_AHEAD_BYTES.min(tail.size - offset);
         }
         let zeroed = self.zeroed.max(zeros.end);
 
-        let written = self.write_latency.write(|| {
+        let written = self.write_latency.time_write(|| {
             runs.write(&*tail.file)?;
             if !zeros.is_empty() {
                 tail.file.write_zeros(zeros)?;
@@ -359,7 +367,7 @@ impl Writer {
         self.needs_sync_marker = false;
         let Some(tail) = &mut self.tail else { return };
         let record = Record {
-            kind: KIND_MARK,
+            kind: KIND_SYNC_MARKER,
             ..Record::default()
         };
         if tail.offset + record.size() + SEAL_SIZE > tail.size {
@@ -379,8 +387,8 @@ impl Writer {
 
     /// Returns whether the journal has grown into the reserve. If so, only maintenance appends are accepted,
     /// because others would use up the space that compaction needs.
-    fn in_reserve(&self) -> bool {
-        self.segments.bytes()
+    fn is_using_reserved_space(&self) -> bool {
+        self.segments.total_bytes()
             > self
                 .limits
                 .max_bytes
@@ -389,7 +397,7 @@ impl Writer {
 
     /// Seals the current segment and starts a new one if `bytes` more would not fit.
     fn make_room(&mut self, bytes: u64, maintenance: bool) -> Result<(), BatchError> {
-        if !maintenance && self.in_reserve() {
+        if !maintenance && self.is_using_reserved_space() {
             return Err(BatchError::Full);
         }
         if let Some(tail) = &self.tail
@@ -411,7 +419,7 @@ impl Writer {
         } else {
             max_bytes.saturating_sub(reserve_bytes)
         };
-        if self.segments.bytes() + size > room {
+        if self.segments.total_bytes() + size > room {
             return Err(BatchError::Full);
         }
 
@@ -427,16 +435,16 @@ impl Writer {
                     IoFault::Process => BatchError::Busy(error),
                     IoFault::Medium | IoFault::Disk => BatchError::Fence(error),
                 })?;
-        let salt =
-            self.segments
-                .prepare(number, size, &file)
-                .map_err(|error| match IoFault::of(&error) {
-                    IoFault::Full => BatchError::Full,
-                    _ => BatchError::Fence(error),
-                })?;
+        let salt = self
+            .segments
+            .write_headers(number, size, &file)
+            .map_err(|error| match IoFault::of(&error) {
+                IoFault::Full => BatchError::Full,
+                _ => BatchError::Fence(error),
+            })?;
 
         if let Some(old) = &self.tail {
-            seal(old, self.synced).map_err(BatchError::Fence)?;
+            seal_segment(old, self.synced).map_err(BatchError::Fence)?;
         }
 
         let segment = Segment {
@@ -448,21 +456,21 @@ impl Writer {
             .publish(number, segment)
             .map_err(BatchError::Fence)?;
 
-        let size = size - SEGMENT_FOOTER;
-        self.tail = Some(Tail {
+        let size = size - SEGMENT_FOOTER_BYTES;
+        self.tail = Some(AppendCursor {
             segment: number,
             file,
             salt,
-            offset: SEGMENT_HEADER,
+            offset: SEGMENT_HEADER_BYTES,
             size,
         });
-        self.synced = SEGMENT_HEADER;
+        self.synced = SEGMENT_HEADER_BYTES;
         self.zeroed = 0;
         Ok(())
     }
 
     /// Logs a warning about resource exhaustion, at most once per second.
-    fn warn(&mut self, error: &io::Error) {
+    fn warn_of_resource_exhaustion(&mut self, error: &io::Error) {
         if self
             .last_warning_at
             .is_none_or(|at| at.elapsed() >= WARN_EVERY)
@@ -476,7 +484,7 @@ impl Writer {
         }
     }
 
-    fn fence(&self, rest: VecDeque<QueuedAppend>, error: &io::Error) {
+    fn fence_and_fail_appends(&self, rest: VecDeque<QueuedAppend>, error: &io::Error) {
         let why = error.to_string();
         tracing::error!(
             name: "a_write_failed_the_journal_takes_nothing_more",
@@ -484,7 +492,7 @@ impl Writer {
             "a journal write failed; the journal is fenced and accepts no more writes"
         );
 
-        let queued = self.queue.fence(&why);
+        let queued = self.queue.stop_accepting_and_drain(&why);
         for append in rest.into_iter().chain(queued) {
             (append.done)(Err(AppendError::Fenced(why.clone())));
         }
@@ -493,7 +501,7 @@ impl Writer {
 
 /// Writes and syncs a segment's seal. Does nothing if recovery marked the tail as full, as it does for a
 /// segment that is already sealed.
-fn seal(tail: &Tail, synced: u64) -> io::Result<()> {
+fn seal_segment(tail: &AppendCursor, synced: u64) -> io::Result<()> {
     if tail.offset == tail.size {
         return Ok(());
     }
@@ -536,10 +544,10 @@ impl WriteRuns {
     /// `offset` if the record needs a different kind of I/O (direct or buffered) than the previous
     /// record.
     fn parts_for(&mut self, record: &Record, offset: u64) -> &mut Vec<Bytes> {
-        self.run(record.cold && record.size() >= DIRECT_IO_MIN_BYTES, offset)
+        self.continue_or_start_run(record.cold && record.size() >= DIRECT_IO_MIN_BYTES, offset)
     }
 
-    fn run(&mut self, cold: bool, offset: u64) -> &mut Vec<Bytes> {
+    fn continue_or_start_run(&mut self, cold: bool, offset: u64) -> &mut Vec<Bytes> {
         if self.0.last().is_none_or(|run| run.cold != cold) {
             self.0.push(WriteRun {
                 cold,

@@ -4,17 +4,17 @@ use std::sync::{Arc, RwLock};
 
 use super::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
-type Map = std::collections::BTreeMap<Vec<u8>, Vec<u8>>;
+type KeyValueMap = std::collections::BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// An in-memory store, for testing code that is built on [`Store`].
 #[derive(Default)]
 pub struct MemoryStore {
-    current: Arc<RwLock<Map>>,
+    current: Arc<RwLock<KeyValueMap>>,
     /// Contents as of the last flush.
-    flushed: RwLock<Map>,
+    flushed: RwLock<KeyValueMap>,
     /// Contents of the staging store that `beside` returns. `swap_in` makes them the current
     /// contents.
-    staging: Arc<RwLock<Map>>,
+    staging: Arc<RwLock<KeyValueMap>>,
 }
 
 #[allow(clippy::unwrap_used)] // A poisoned lock means that the test has already failed.

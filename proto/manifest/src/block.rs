@@ -51,13 +51,13 @@ pub fn has_blocks(size: u64, chunk_size: u32) -> bool {
 /// Returns true if a piece of this length could be a manifest block. The length alone rules out almost all
 /// other pieces.
 pub fn may_be_block(length: u32) -> bool {
-    const PART_LENGTH: usize = HEADER_BYTES + 32 * MAX_CHUNKS_PER_COMMIT;
-    const LONGEST_ROOT: usize =
+    const PART_BLOCK_BYTES: usize = HEADER_BYTES + 32 * MAX_CHUNKS_PER_COMMIT;
+    const MAX_ROOT_BLOCK_BYTES: usize =
         HEADER_BYTES + ROOT_FIELDS_BYTES + 32 * (MAX_PARTS + MAX_CHUNKS_PER_COMMIT);
     let length = length as usize;
-    let root = (HEADER_BYTES + ROOT_FIELDS_BYTES..=LONGEST_ROOT).contains(&length)
+    let root = (HEADER_BYTES + ROOT_FIELDS_BYTES..=MAX_ROOT_BLOCK_BYTES).contains(&length)
         && (length - HEADER_BYTES - ROOT_FIELDS_BYTES).is_multiple_of(32);
-    length == PART_LENGTH || root
+    length == PART_BLOCK_BYTES || root
 }
 
 /// Returns true if `bytes` starts with the magic and version of a manifest block.

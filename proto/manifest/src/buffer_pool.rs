@@ -16,7 +16,7 @@ const MIN_POOLED_BYTES: usize = 64 << 10;
 static IDLE_BUFFERS: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
 /// Returns a buffer of `length` bytes with arbitrary contents.
-pub(crate) fn buffer(length: usize) -> Vec<u8> {
+pub(crate) fn take_or_allocate(length: usize) -> Vec<u8> {
     let mut idle = IDLE_BUFFERS.lock().unwrap_or_else(PoisonError::into_inner);
     // Leave much larger buffers for callers that need them.
     let fits = |b: &Vec<u8>| b.capacity() >= length && b.capacity() / 2 <= length;
@@ -83,6 +83,9 @@ mod tests {
             bytes()
         );
         assert_eq!(copy[..3], [7, 7, 7], "somebody has this one still");
-        assert_eq!((buffer(900_000).len(), buffer(3).len()), (900_000, 3));
+        assert_eq!(
+            (take_or_allocate(900_000).len(), take_or_allocate(3).len()),
+            (900_000, 3)
+        );
     }
 }

@@ -13,7 +13,7 @@ pub struct Chunker {
     buffer: BytesMut,
     total: u64,
     /// The factor by which the buffer of the first chunk grows.
-    growth: usize,
+    growth_factor: usize,
 }
 
 impl Chunker {
@@ -24,14 +24,14 @@ impl Chunker {
             chunk_size: chunk_size as usize,
             buffer: BytesMut::new(),
             total: 0,
-            growth: usize::MAX,
+            growth_factor: usize::MAX,
         }
     }
 
     /// Like [`Chunker::new`], for input that may arrive slowly. The first chunk's buffer grows in steps.
     pub fn gradual(chunk_size: u32) -> Self {
         Self {
-            growth: 4,
+            growth_factor: 4,
             ..Self::new(chunk_size)
         }
     }
@@ -54,7 +54,7 @@ impl Chunker {
             self.chunk_size
         };
         while capacity < length {
-            capacity = capacity.saturating_mul(self.growth);
+            capacity = capacity.saturating_mul(self.growth_factor);
         }
         capacity.min(self.chunk_size)
     }
@@ -68,16 +68,16 @@ impl Chunker {
 
     /// Takes the current chunk if it is full.
     pub fn take_full(&mut self) -> Option<Bytes> {
-        (self.buffer.len() == self.chunk_size).then(|| self.take())
+        (self.buffer.len() == self.chunk_size).then(|| self.take_buffered_chunk())
     }
 
     /// Returns the final partial chunk, if any, and the size of the whole file in bytes.
     pub fn finish(mut self) -> (Option<Bytes>, u64) {
-        let last = (!self.buffer.is_empty()).then(|| self.take());
+        let last = (!self.buffer.is_empty()).then(|| self.take_buffered_chunk());
         (last, self.total)
     }
 
-    fn take(&mut self) -> Bytes {
+    fn take_buffered_chunk(&mut self) -> Bytes {
         self.total += self.buffer.len() as u64;
         std::mem::take(&mut self.buffer).freeze()
     }

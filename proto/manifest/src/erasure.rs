@@ -34,20 +34,26 @@ pub trait ErasureCode: Send + Sync {
 }
 
 /// Returns the store's erasure code, with the fastest arithmetic that this processor supports.
-pub(crate) fn gf256(data: usize, parity: usize) -> Result<Box<dyn ErasureCode>, StripeError> {
+pub(crate) fn fastest_erasure_code(
+    data: usize,
+    parity: usize,
+) -> Result<Box<dyn ErasureCode>, StripeError> {
     if has_simd() {
-        code::<galois_8::Field>(data, parity)
+        reed_solomon_over_field::<galois_8::Field>(data, parity)
     } else {
-        code::<PortableField>(data, parity)
+        reed_solomon_over_field::<PortableField>(data, parity)
     }
 }
 
-fn code<F>(data: usize, parity: usize) -> Result<Box<dyn ErasureCode>, StripeError>
+fn reed_solomon_over_field<F>(
+    data: usize,
+    parity: usize,
+) -> Result<Box<dyn ErasureCode>, StripeError>
 where
     F: Field<Elem = u8> + Send + Sync + 'static,
 {
     Ok(Box::new(
-        ReedSolomon::<F>::new(data, parity).map_err(code_failed)?,
+        ReedSolomon::<F>::new(data, parity).map_err(to_stripe_error)?,
     ))
 }
 
@@ -98,21 +104,21 @@ impl Field for PortableField {
     }
 }
 
-fn code_failed(error: reed_solomon_erasure::Error) -> StripeError {
+fn to_stripe_error(error: reed_solomon_erasure::Error) -> StripeError {
     StripeError::Code(error.to_string())
 }
 
 impl<F: Field<Elem = u8> + Send + Sync> ErasureCode for ReedSolomon<F> {
     fn encode(&self, data: &[&[u8]], parity: &mut [Vec<u8>]) -> Result<(), StripeError> {
-        self.encode_sep(data, parity).map_err(code_failed)
+        self.encode_sep(data, parity).map_err(to_stripe_error)
     }
 
     fn restore_data(&self, shards: &mut [Option<Vec<u8>>]) -> Result<(), StripeError> {
-        self.reconstruct_data(shards).map_err(code_failed)
+        self.reconstruct_data(shards).map_err(to_stripe_error)
     }
 
     fn restore_all(&self, shards: &mut [Option<Vec<u8>>]) -> Result<(), StripeError> {
-        self.reconstruct(shards).map_err(code_failed)
+        self.reconstruct(shards).map_err(to_stripe_error)
     }
 }
 
@@ -127,8 +133,8 @@ mod tests {
                 .map(|n| (0..1001).map(|i| (i * 31 + n * 7) as u8).collect())
                 .collect();
             let slices: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
-            let usual = gf256(data, parity).unwrap();
-            let portable = code::<PortableField>(data, parity).unwrap();
+            let usual = fastest_erasure_code(data, parity).unwrap();
+            let portable = reed_solomon_over_field::<PortableField>(data, parity).unwrap();
             let mut expected = vec![vec![0; 1001]; parity];
             let mut found = vec![vec![9; 1001]; parity];
             usual.encode(&slices, &mut expected).unwrap();

@@ -6,7 +6,7 @@ use wmall_proto::chunk::{MAX_CHUNK_SIZE, MIN_CHUNK_SIZE};
 use crate::error::ManifestError;
 
 /// Domain separator of the file id.
-const DOMAIN: &[u8] = b"wmall.file.v1";
+const DOMAIN_SEPARATOR: &[u8] = b"wmall.file.v1";
 
 /// Returns `chunk_size` if it is valid.
 ///
@@ -30,7 +30,7 @@ pub(crate) fn chunk_length(size: u64, chunk_size: u32, index: u64) -> u32 {
 /// Computes a file id as `H("wmall.file.v1" ‖ size ‖ chunk_size ‖ merkle_root)`, with little-endian numbers.
 pub fn file_id(size: u64, chunk_size: u32, root: &[u8; 32]) -> FileId {
     let mut hasher = blake3::Hasher::new();
-    hasher.update(DOMAIN);
+    hasher.update(DOMAIN_SEPARATOR);
     hasher.update(&size.to_le_bytes());
     hasher.update(&chunk_size.to_le_bytes());
     hasher.update(root);

@@ -4,7 +4,7 @@ use wmall_proto::{ChunkId, FileId};
 
 use crate::error::ManifestError;
 use crate::file_id::{check_chunk_size, chunk_length, file_id};
-use crate::merkle::{merkle_root, tree};
+use crate::merkle::{build_tree, merkle_root};
 use crate::proof::InclusionProof;
 
 /// The size, chunk size and chunk ids from which a file's id is computed. The chunk count always matches the
@@ -99,7 +99,10 @@ impl Manifest {
     /// Returns an inclusion proof for chunk `index`, or `None` past the end.
     pub fn prove(&self, index: usize) -> Option<InclusionProof> {
         let chunk = *self.chunks.get(index)?;
-        let path = tree(&self.chunks).proof(&[index]).proof_hashes().to_vec();
+        let path = build_tree(&self.chunks)
+            .proof(&[index])
+            .proof_hashes()
+            .to_vec();
         Some(InclusionProof::new(
             self.size,
             self.chunk_size,

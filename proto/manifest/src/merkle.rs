@@ -29,14 +29,14 @@ impl Hasher for NodeHasher {
 }
 
 /// Returns the leaf hash `H(0x00 ‖ ChunkId)`.
-pub(crate) fn leaf(chunk: &ChunkId) -> [u8; 32] {
+pub(crate) fn leaf_hash(chunk: &ChunkId) -> [u8; 32] {
     let mut input = [0u8; 33];
     input[1..].copy_from_slice(&chunk.0);
     NodeHasher::hash(&input)
 }
 
-pub(crate) fn tree(chunks: &[ChunkId]) -> MerkleTree<NodeHasher> {
-    let leaves: Vec<[u8; 32]> = chunks.iter().map(leaf).collect();
+pub(crate) fn build_tree(chunks: &[ChunkId]) -> MerkleTree<NodeHasher> {
+    let leaves: Vec<[u8; 32]> = chunks.iter().map(leaf_hash).collect();
     MerkleTree::from_leaves(&leaves)
 }
 
@@ -47,7 +47,7 @@ pub fn empty_root() -> [u8; 32] {
 
 /// Computes the Merkle root over these chunk ids, in order.
 pub fn merkle_root(chunks: &[ChunkId]) -> [u8; 32] {
-    tree(chunks).root().unwrap_or_else(empty_root)
+    build_tree(chunks).root().unwrap_or_else(empty_root)
 }
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ mod tests {
     fn reference(chunks: &[ChunkId]) -> [u8; 32] {
         match chunks.len() {
             0 => NodeHasher::hash(&[]),
-            1 => leaf(&chunks[0]),
+            1 => leaf_hash(&chunks[0]),
             n => {
                 let k = n.next_power_of_two() / 2;
                 let l = reference(&chunks[..k]);

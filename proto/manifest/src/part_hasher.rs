@@ -5,13 +5,13 @@
 //! the input up to the next 16 KiB boundary is therefore cheaper.
 
 /// Number of bytes that BLAKE3 hashes in parallel.
-const STRIDE: usize = 16 << 10;
+const PARALLEL_HASH_BYTES: usize = 16 << 10;
 
 /// Incremental BLAKE3 hasher that buffers unaligned input.
 #[derive(Default)]
 pub struct PartHasher {
     hasher: blake3::Hasher,
-    /// Input that has not been hashed yet, because it is shorter than `STRIDE`.
+    /// Input that has not been hashed yet, because it is shorter than `PARALLEL_HASH_BYTES`.
     buffered: Vec<u8>,
 }
 
@@ -19,9 +19,10 @@ impl PartHasher {
     /// Adds the next part to the hash.
     pub fn update(&mut self, mut part: &[u8]) {
         if !self.buffered.is_empty() {
-            let (head, rest) = part.split_at(part.len().min(STRIDE - self.buffered.len()));
+            let (head, rest) =
+                part.split_at(part.len().min(PARALLEL_HASH_BYTES - self.buffered.len()));
             self.buffered.extend_from_slice(head);
-            if self.buffered.len() < STRIDE {
+            if self.buffered.len() < PARALLEL_HASH_BYTES {
                 return;
             }
             self.hasher.update(&self.buffered);
@@ -29,7 +30,8 @@ impl PartHasher {
             part = rest;
         }
 
-        let (whole, remainder) = part.split_at(part.len() / STRIDE * STRIDE);
+        let (whole, remainder) =
+            part.split_at(part.len() / PARALLEL_HASH_BYTES * PARALLEL_HASH_BYTES);
         self.hasher.update(whole);
         self.buffered.extend_from_slice(remainder);
     }
@@ -50,9 +52,9 @@ mod tests {
         for length in [
             1,
             1_400,
-            STRIDE - 1,
-            STRIDE,
-            STRIDE + 1,
+            PARALLEL_HASH_BYTES - 1,
+            PARALLEL_HASH_BYTES,
+            PARALLEL_HASH_BYTES + 1,
             64_970,
             whole.len(),
         ] {

@@ -7,7 +7,7 @@ use wmall_proto::ids::{parse_hex, to_hex};
 use wmall_proto::{ChunkId, FileId};
 
 use crate::file_id::{check_chunk_size, chunk_length, file_id};
-use crate::merkle::{NodeHasher, leaf};
+use crate::merkle::{NodeHasher, leaf_hash};
 
 /// Version of the serialised form.
 const VERSION: u32 = 1;
@@ -137,7 +137,7 @@ impl InclusionProof {
         }
 
         let found = self
-            .root()
+            .compute_merkle_root()
             .map(|root| file_id(self.size, self.chunk_size, &root));
         match found {
             Some(found) if found == file => Ok(()),
@@ -178,11 +178,11 @@ impl InclusionProof {
         }
     }
 
-    fn root(&self) -> Option<[u8; 32]> {
+    fn compute_merkle_root(&self) -> Option<[u8; 32]> {
         let index = usize::try_from(self.index).ok()?;
         let count = usize::try_from(self.count()).ok()?;
         MerkleProof::<NodeHasher>::new(self.path.clone())
-            .root(&[index], &[leaf(&self.chunk)], count)
+            .root(&[index], &[leaf_hash(&self.chunk)], count)
             .ok()
     }
 }
@@ -206,7 +206,7 @@ mod hex_path {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
     /// Maximum path length of any file: 2^64 bytes in the smallest chunks make 2^48 leaves.
-    const MAX_PATH: usize = 48;
+    const MAX_PATH_HASHES: usize = 48;
 
     pub(super) fn serialize<S: Serializer>(path: &[[u8; 32]], s: S) -> Result<S::Ok, S::Error> {
         s.collect_seq(path.iter().map(|h| to_hex(h)))
@@ -214,7 +214,7 @@ mod hex_path {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<[u8; 32]>, D::Error> {
         let texts = Vec::<String>::deserialize(d)?;
-        if texts.len() > MAX_PATH {
+        if texts.len() > MAX_PATH_HASHES {
             return Err(D::Error::custom(
                 "the Merkle path is longer than the maximum tree depth",
             ));

@@ -10,7 +10,7 @@ use wmall_proto::chunk::PieceDigest;
 use wmall_proto::{ChunkId, Scheme};
 
 use crate::buffer_pool;
-use crate::erasure::{ErasureCode, gf256};
+use crate::erasure::{ErasureCode, fastest_erasure_code};
 use crate::error::StripeError;
 
 /// Encoder and decoder for the chunks of one Reed-Solomon scheme.
@@ -36,7 +36,7 @@ impl Stripe {
         Ok(Self {
             data,
             parity,
-            code: gf256(data, parity)?,
+            code: fastest_erasure_code(data, parity)?,
         })
     }
 
@@ -54,7 +54,7 @@ impl Stripe {
             .collect();
 
         let mut parity: Vec<Vec<u8>> = (0..self.parity)
-            .map(|_| buffer_pool::buffer(shard_length))
+            .map(|_| buffer_pool::take_or_allocate(shard_length))
             .collect();
         let data: Vec<&[u8]> = pieces.iter().map(|piece| &piece[..]).collect();
         self.code.encode(&data, &mut parity)?;
@@ -80,7 +80,7 @@ impl Stripe {
     pub fn parity_matches(&self, shards: &[Bytes]) -> bool {
         // Shrink each shard by XORing its blocks together. Reed-Solomon coding is linear, so if the
         // stripe is correct, encoding the shrunken data shards yields the shrunken parity shards.
-        let folded = Vec::from_iter(shards.iter().map(|shard| fold(shard)));
+        let folded = Vec::from_iter(shards.iter().map(|shard| xor_blocks(shard)));
         folded
             .get(..self.data)
             .is_some_and(|data| self.cut(data).is_ok_and(|again| again == folded))
@@ -208,7 +208,7 @@ fn padded_range(parts: &[Bytes], start: usize, length: usize) -> Bytes {
 
 /// Shrinks a shard by XORing together its blocks of 63 16-byte words. Trailing bytes that do not
 /// fill a word are appended unchanged.
-fn fold(shard: &[u8]) -> Bytes {
+fn xor_blocks(shard: &[u8]) -> Bytes {
     // A block has an odd number of words, so equal offsets in two memory pages rarely fall on the
     // same word of the sum. The same error in both pages is then unlikely to cancel out in the XOR.
     let mut sum = [0u128; 63];

@@ -11,7 +11,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::volume;
 
-const FILE: &str = "ballast";
+const BALLAST_FILE_NAME: &str = "ballast";
 
 /// Manages the ballast file of one directory, whether or not the file currently exists.
 pub struct Ballast {
@@ -24,7 +24,7 @@ pub struct Ballast {
 
 /// Returns the number of bytes that the ballast file in `folder` currently occupies.
 pub fn held_in(folder: &Path) -> u64 {
-    fs::metadata(folder.join(FILE)).map_or(0, |meta| reserved_bytes(&meta))
+    fs::metadata(folder.join(BALLAST_FILE_NAME)).map_or(0, |meta| reserved_bytes(&meta))
 }
 
 /// Returns a file's length if the file system has allocated blocks for it, and 0 if the file is
@@ -42,7 +42,7 @@ fn reserved_bytes(meta: &fs::Metadata) -> u64 {
 ///
 /// Some file systems lack that call, and on ZFS it succeeds but reserves nothing. The bytes are random,
 /// because zeros or a repeated block would be compressed or deduplicated.
-fn fill(mut file: &File, bytes: u64) -> io::Result<()> {
+fn ensure_space_allocated(mut file: &File, bytes: u64) -> io::Result<()> {
     if reserved_bytes(&file.metadata()?) == bytes {
         return Ok(());
     }
@@ -96,15 +96,15 @@ impl Ballast {
             return;
         }
 
-        let made = File::create(self.directory.join(FILE)).and_then(|file| {
-            // Ignore the error: `fill` checks whether the space was reserved.
+        let made = File::create(self.directory.join(BALLAST_FILE_NAME)).and_then(|file| {
+            // Ignore the error: `ensure_space_allocated` checks whether the space was reserved.
             let _ = fallocate(&file, FallocateFlags::empty(), 0, self.bytes);
-            fill(&file, self.bytes)
+            ensure_space_allocated(&file, self.bytes)
         });
         *is_allocated = made.is_ok();
         if !*is_allocated {
             // A partly written file would keep occupying scarce space.
-            let _ = fs::remove_file(self.directory.join(FILE));
+            let _ = fs::remove_file(self.directory.join(BALLAST_FILE_NAME));
         }
     }
 
@@ -133,7 +133,7 @@ impl Ballast {
             folder = %self.directory.display(),
             "the file system is full; deleting the ballast file so that space can be reclaimed"
         );
-        fs::remove_file(self.directory.join(FILE)).is_ok()
+        fs::remove_file(self.directory.join(BALLAST_FILE_NAME)).is_ok()
     }
 }
 
@@ -145,7 +145,7 @@ mod tests {
     fn ballast_occupies_space_where_preallocation_reserves_none() {
         const BYTES: u64 = (1 << 20) + 5;
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join(FILE);
+        let path = directory.path().join(BALLAST_FILE_NAME);
         // This is what `fallocate` leaves on ZFS.
         let sparse = || {
             File::create(&path)
@@ -155,7 +155,7 @@ mod tests {
         let file = sparse();
         assert_eq!(held_in(directory.path()), 0);
 
-        fill(&file, BYTES).unwrap();
+        ensure_space_allocated(&file, BYTES).unwrap();
         assert_eq!(held_in(directory.path()), BYTES);
         let content = fs::read(&path).unwrap();
         let blocks: std::collections::BTreeSet<_> = content.chunks_exact(4096).collect();

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use crate::tls::{Stream, Tls, TlsFiles};
+use crate::tls::{MaybeTlsStream, Tls, TlsFiles};
 
 /// Delay before retrying after a failed `accept`.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -56,7 +56,7 @@ impl Connected<IncomingStream<'_, Bounded>> for Caller {
 
 /// An accepted connection. Reads and writes fail with `TimedOut` once it expires or is evicted.
 pub struct Connection {
-    stream: Stream,
+    stream: MaybeTlsStream,
     evicted: Pin<Box<WaitForCancellationFutureOwned>>,
     expired: Pin<Box<tokio::time::Sleep>>,
     /// Keeps the listener's weak reference alive for as long as the connection exists.
@@ -84,7 +84,7 @@ impl Bounded {
         })
     }
 
-    fn admit(&mut self, stream: TcpStream, caller: &Caller) -> Connection {
+    fn admit_connection(&mut self, stream: TcpStream, caller: &Caller) -> Connection {
         self.open.retain(|open| open.strong_count() > 0);
         while self.open.len() >= self.max_connections {
             if let Some(oldest) = self.open.pop_front().and_then(|open| open.upgrade()) {
@@ -94,7 +94,7 @@ impl Bounded {
 
         let stream = match &mut self.tls {
             Some(tls) => tls.accept(stream, caller.certificate.clone()),
-            None => Stream::Plain(stream),
+            None => MaybeTlsStream::Plain(stream),
         };
 
         let open = Arc::new(CancellationToken::new());
@@ -121,7 +121,7 @@ impl axum::serve::Listener for Bounded {
                         address,
                         certificate: Arc::default(),
                     };
-                    return (self.admit(stream, &caller), caller);
+                    return (self.admit_connection(stream, &caller), caller);
                 }
                 // The peer disconnected, or file descriptors ran out. A later `accept` may succeed.
                 Err(error) => {

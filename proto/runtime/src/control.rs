@@ -18,7 +18,7 @@ use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 use wmall_tasks::SpawnBoxed;
 
-const SOCKET: &str = "control";
+const SOCKET_FILE_NAME: &str = "control";
 /// Maximum number of commands handled concurrently.
 const MAX_CONCURRENT_COMMANDS: usize = 4;
 const MAX_COMMAND_BYTES: u64 = 4096;
@@ -48,7 +48,7 @@ pub enum ControlError {
 /// limited to 108 bytes, and the directory's own path may be longer.
 fn socket_path(directory: &Path) -> io::Result<(File, PathBuf)> {
     let directory = File::open(directory)?;
-    let path = format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd());
+    let path = format!("/proc/self/fd/{}/{SOCKET_FILE_NAME}", directory.as_raw_fd());
     Ok((directory, path.into()))
 }
 

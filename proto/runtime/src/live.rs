@@ -42,14 +42,17 @@ impl LiveSection {
     }
 
     /// Applies `values` on top of the current ones.
-    fn set(&mut self, values: impl IntoIterator<Item = (String, Value)>) -> Result<(), String> {
+    fn apply_values(
+        &mut self,
+        values: impl IntoIterator<Item = (String, Value)>,
+    ) -> Result<(), String> {
         let mut wanted = self.effective.clone();
         wanted.extend(values);
         self.effective = (self.apply)(wanted)?;
         Ok(())
     }
 
-    fn has(&self, full_key: &str) -> bool {
+    fn has_key(&self, full_key: &str) -> bool {
         self.full_keys().any(|known| known == full_key)
     }
 
@@ -64,7 +67,7 @@ impl LiveSection {
 
 static SECTIONS: Mutex<Vec<LiveSection>> = Mutex::new(Vec::new());
 
-fn sections() -> MutexGuard<'static, Vec<LiveSection>> {
+fn lock_sections() -> MutexGuard<'static, Vec<LiveSection>> {
     SECTIONS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -85,7 +88,7 @@ pub fn offer<T: Serialize + DeserializeOwned>(
         Table::try_from(&value).map_err(|error| error.to_string())
     };
 
-    let mut sections = sections();
+    let mut sections = lock_sections();
     sections.retain(|known| known.name != name);
     let at_startup = file.clone();
     sections.push(LiveSection {
@@ -107,8 +110,8 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
         )));
     }
 
-    let mut sections = sections();
-    let Some(section) = sections.iter_mut().find(|section| section.has(key)) else {
+    let mut sections = lock_sections();
+    let Some(section) = sections.iter_mut().find(|section| section.has_key(key)) else {
         let known: Vec<String> = sections.iter().flat_map(LiveSection::full_keys).collect();
         return Err(refused(format!("{key:?} cannot be changed while the process is running")).hint(
             format!(
@@ -121,7 +124,7 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
 
     let inner = key.rsplit('.').next().unwrap_or_default().to_string();
     section
-        .set([(inner, typed(value))])
+        .apply_values([(inner, typed(value))])
         .map_err(|why| refused(format!("cannot set {key} to {value:?}: {why}")))?;
     tracing::warn!(name: "a_setting_was_changed_by_hand", key, value, by, "a setting was changed manually");
     Ok(())
@@ -129,7 +132,7 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
 
 /// Applies the live settings of a reloaded configuration file, replacing any operator overrides.
 pub(crate) fn apply_reloaded_file(file: &Table) {
-    for section in sections().iter_mut() {
+    for section in lock_sections().iter_mut() {
         let Some(Value::Table(new)) = file.get(section.name) else {
             continue;
         };
@@ -143,7 +146,7 @@ pub(crate) fn apply_reloaded_file(file: &Table) {
         let values = changed
             .iter()
             .filter_map(|key| Some((key.to_string(), new.get(*key)?.clone())));
-        match section.set(values) {
+        match section.apply_values(values) {
             Ok(()) => {
                 tracing::info!(
                     name: "settings_of_the_file_count_from_now_on",
@@ -163,13 +166,13 @@ pub(crate) fn apply_reloaded_file(file: &Table) {
 }
 
 /// Returns whether a setting can change without a restart.
-pub(crate) fn is_live(key: &str) -> bool {
-    sections().iter().any(|section| section.has(key))
+pub(crate) fn can_change_at_runtime(key: &str) -> bool {
+    lock_sections().iter().any(|section| section.has_key(key))
 }
 
 /// Returns the number of settings whose current value differs from the configuration file.
 pub fn changed() -> u32 {
-    sections()
+    lock_sections()
         .iter()
         .map(|section| section.keys_differing_from(&section.file).count() as u32)
         .sum()
@@ -197,7 +200,7 @@ pub(crate) fn changed_setting_lines() -> String {
             .collect()
     };
 
-    sections().iter().map(section_lines).collect()
+    lock_sections().iter().map(section_lines).collect()
 }
 
 #[cfg(test)]

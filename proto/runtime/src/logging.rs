@@ -56,20 +56,20 @@ impl Default for LogConfig {
 const FILTER_ENV_VAR: &str = "WMALL_LOG";
 
 /// Handle for replacing the process's log filter at runtime.
-static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
+static FILTER_RELOAD_HANDLE: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
 /// Initializes logging for a CLI command, and trace export if the environment specifies a collector.
 pub fn init(config: &LogConfig) {
-    start(config, None, "client", "client");
+    install_subscriber(config, None, "client", "client");
 }
 
 /// Initializes logging and trace export for a node. JSON lines and spans are labelled with the node's
 /// identity. Later calls, as in a process that runs several nodes, have no effect.
 pub fn init_node(config: &LogConfig, traces: &TracesConfig, role: &str, name: &str) {
-    start(config, Some(traces), role, name);
+    install_subscriber(config, Some(traces), role, name);
 }
 
-fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &str) {
+fn install_subscriber(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &str) {
     let filter = EnvFilter::try_from_env(FILTER_ENV_VAR)
         .or_else(|_| EnvFilter::try_new(&config.filter))
         .unwrap_or_else(|_| EnvFilter::new("info"));
@@ -97,7 +97,7 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
         .try_init();
     if started.is_ok() {
         // Cannot fail: `try_init` succeeds only once.
-        let _ = FILTER.set(handle);
+        let _ = FILTER_RELOAD_HANDLE.set(handle);
 
         // The environment variable overrides the file, and an operator's runtime change overrides both.
         let file_filter = config.filter.clone();
@@ -126,7 +126,7 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
 /// Replaces the log filter. The error explains why the filter was not applied.
 fn set_filter(filter: &str) -> Result<(), String> {
     let filter = EnvFilter::try_new(filter).map_err(|error| error.to_string())?;
-    let handle = FILTER
+    let handle = FILTER_RELOAD_HANDLE
         .get()
         .ok_or("logging was not initialized by this process")?;
     handle.reload(filter).map_err(|error| error.to_string())

@@ -61,8 +61,8 @@ impl Metrics {
         set(&levels.with_label_values(&["oldest"]), oldest_level.into());
         set(&levels.with_label_values(&["newest"]), newest_level.into());
 
-        metrics.register(timed_disk::LATENCY_METRIC, timed_disk::times())?;
-        metrics.register(timed_disk::ERRORS_METRIC, timed_disk::errors())?;
+        metrics.register(timed_disk::LATENCY_METRIC, timed_disk::latency_histograms())?;
+        metrics.register(timed_disk::ERRORS_METRIC, timed_disk::error_counters())?;
 
         let process = ProcessCollector::for_self();
         let added = metrics.registry.register(Box::new(process));

@@ -18,7 +18,7 @@ const FIRST_PORT: u16 = 10_000;
 const PORT_COUNT: u16 = 20_480;
 /// Number of ports in one block.
 const PORTS_PER_BLOCK: u16 = 64;
-const PORT_BLOCKS: u16 = PORT_COUNT / PORTS_PER_BLOCK;
+const PORT_BLOCK_COUNT: u16 = PORT_COUNT / PORTS_PER_BLOCK;
 /// Cooldown before a block is reused, unless no other block is available.
 const BLOCK_COOLDOWN: Duration = Duration::from_secs(600);
 
@@ -81,12 +81,12 @@ impl PortBlock {
     }
 
     /// Reserves a block that this process does not hold yet.
-    fn find(reserved: &[Self]) -> io::Result<Self> {
+    fn reserve_any_free(reserved: &[Self]) -> io::Result<Self> {
         // Try the port blocks in steps of 101, starting from one that the process id selects. The
         // large step makes it unlikely that the first tries hit the ports of nodes that an earlier
         // program left running.
-        let first = (std::process::id() % u32::from(PORT_BLOCKS)) as u16;
-        let all = (0..PORT_BLOCKS).map(|n| (first + n * 101) % PORT_BLOCKS);
+        let first = (std::process::id() % u32::from(PORT_BLOCK_COUNT)) as u16;
+        let all = (0..PORT_BLOCK_COUNT).map(|n| (first + n * 101) % PORT_BLOCK_COUNT);
         let all = all.filter(|number| reserved.iter().all(|block| block.number != *number));
 
         let any = |cooldown| {
@@ -105,7 +105,7 @@ fn next_port() -> io::Result<u16> {
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
     if reserved.last().is_none_or(|block| block.next == block.end) {
-        let block = PortBlock::find(&reserved)?;
+        let block = PortBlock::reserve_any_free(&reserved)?;
         reserved.push(block);
     }
 
@@ -166,7 +166,7 @@ mod tests {
     fn concurrent_programs_get_different_port_blocks() {
         let mut all = Vec::new();
         for _ in 0..4 {
-            all.push(PortBlock::find(&all).unwrap());
+            all.push(PortBlock::reserve_any_free(&all).unwrap());
         }
         assert_eq!(
             all.iter()

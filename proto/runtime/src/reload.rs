@@ -39,9 +39,10 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
             // A change has taken effect only if the setting can change at runtime and is still in
             // the file. If its section was deleted, the setting keeps its old value until a
             // restart.
-            let is_applied =
-                |key: &String| live::is_live(key) && new.iter().any(|(known, _)| known == key);
-            for key in changes(&previous, &new)
+            let is_applied = |key: &String| {
+                live::can_change_at_runtime(key) && new.iter().any(|(known, _)| known == key)
+            };
+            for key in changed_keys(&previous, &new)
                 .into_iter()
                 .filter(|key| !is_applied(key))
             {
@@ -62,7 +63,7 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
 type FlatSettings = Vec<(String, String)>;
 
 /// Returns the keys that were changed, added or removed.
-fn changes(old: &FlatSettings, new: &FlatSettings) -> Vec<String> {
+fn changed_keys(old: &FlatSettings, new: &FlatSettings) -> Vec<String> {
     let only = |one: &FlatSettings, other: &FlatSettings| -> Vec<String> {
         one.iter()
             .filter(|pair| !other.contains(pair))
@@ -88,6 +89,6 @@ mod tests {
         };
         let old: FlatSettings = flat(&[("a", "1"), ("b", "2"), ("c", "3")]);
         let new: FlatSettings = flat(&[("a", "1"), ("b", "4"), ("d", "5")]);
-        assert_eq!(changes(&old, &new), ["b", "c", "d"]);
+        assert_eq!(changed_keys(&old, &new), ["b", "c", "d"]);
     }
 }

@@ -19,7 +19,7 @@ use crate::ops::Telemetry;
 /// Maximum size of the log tail kept in memory, in bytes.
 const MAX_LOG_BYTES: usize = 256 << 10;
 
-static SETTINGS: OnceLock<String> = OnceLock::new();
+static STARTUP_SETTINGS_TEXT: OnceLock<String> = OnceLock::new();
 /// The most recent log lines, oldest first, and their total size in bytes.
 static LOG_TAIL: Mutex<(VecDeque<String>, usize)> = Mutex::new((VecDeque::new(), 0));
 
@@ -28,11 +28,11 @@ pub fn keep_settings(settings: &[Setting]) {
     let origin = |setting: &Setting| format!("{:?}", setting.origin).to_lowercase();
     let line = |s: &Setting| format!("{} = {} # {}\n", s.key, s.value, origin(s));
     // Only the first call has an effect: a process starts one role.
-    let _ = SETTINGS.set(settings.iter().map(line).collect());
+    let _ = STARTUP_SETTINGS_TEXT.set(settings.iter().map(line).collect());
 }
 
 /// Returns the tail of the log.
-fn log() -> String {
+fn recent_log_lines() -> String {
     LOG_TAIL
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
@@ -45,19 +45,20 @@ fn log() -> String {
 /// Builds the diagnostic report of this process, with current metrics.
 pub fn report(telemetry: &Telemetry) -> ProcessReport {
     ProcessReport {
-        settings: SETTINGS.get().cloned().unwrap_or_default() + &live::changed_setting_lines(),
+        settings: STARTUP_SETTINGS_TEXT.get().cloned().unwrap_or_default()
+            + &live::changed_setting_lines(),
         // If the metrics cannot be encoded, include the error instead, so that the rest of the
         // report is still delivered.
         metrics: telemetry
             .metrics_text()
             .unwrap_or_else(|error| format!("# {error}\n")),
-        log: log() + &wmall_traces::stacks() + &threads(),
+        log: recent_log_lines() + &wmall_traces::stacks() + &describe_threads(),
     }
 }
 
 /// Lists each thread with its state, its kernel wait channel and its CPU time in ticks (see `proc(5)`). This
 /// shows where a process hangs.
-fn threads() -> String {
+fn describe_threads() -> String {
     let mut lines = String::from("--- threads: state, wait channel, user + system CPU ticks\n");
     for thread in std::fs::read_dir("/proc/self/task")
         .into_iter()
@@ -99,7 +100,7 @@ impl LogTailWriter {
     }
 
     /// Returns the priority prefix for a line, which journald strips and stores: see `sd-daemon(3)`.
-    fn priority(self) -> &'static [u8] {
+    fn journald_priority_prefix(self) -> &'static [u8] {
         match self.0 {
             Level::ERROR => b"<3>",
             Level::WARN => b"<4>",
@@ -110,7 +111,7 @@ impl LogTailWriter {
 }
 
 /// Whether stderr is connected to journald: see `systemd.exec(5)`.
-static TO_JOURNAL: LazyLock<bool> = LazyLock::new(|| {
+static STDERR_IS_JOURNALD: LazyLock<bool> = LazyLock::new(|| {
     let stream = std::env::var("JOURNAL_STREAM").unwrap_or_default();
     let stderr = io::stderr()
         .as_fd()
@@ -133,8 +134,8 @@ impl Write for LogTailWriter {
         drop(tail);
 
         let mut stderr = io::stderr().lock();
-        if *TO_JOURNAL {
-            stderr.write_all(self.priority())?;
+        if *STDERR_IS_JOURNALD {
+            stderr.write_all(self.journald_priority_prefix())?;
         }
         stderr.write_all(bytes).map(|()| bytes.len())
     }
@@ -167,10 +168,14 @@ mod tests {
             .spawn(std::thread::park)
             .unwrap();
 
-        let is_there = || threads().contains("a b) c: S, ");
+        let is_there = || describe_threads().contains("a b) c: S, ");
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
         while !is_there() {
-            assert!(std::time::Instant::now() < deadline, "{}", threads());
+            assert!(
+                std::time::Instant::now() < deadline,
+                "{}",
+                describe_threads()
+            );
         }
 
         waits.thread().unpark();
@@ -186,7 +191,7 @@ mod tests {
                 .unwrap();
         }
 
-        let log = log();
+        let log = recent_log_lines();
         assert!(log.len() <= MAX_LOG_BYTES && log.contains("\n8x") && !log.contains("\n4x"));
     }
 }

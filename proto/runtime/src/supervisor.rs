@@ -17,7 +17,7 @@ pub const STARTS_WITHIN: Duration = Duration::from_secs(30);
 
 static LAST_WATCHDOG_AT: Mutex<Option<Instant>> = Mutex::new(None);
 
-fn notify(state: NotifyState<'_>) {
+fn notify_systemd(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "failed to notify systemd");
     }
@@ -25,12 +25,12 @@ fn notify(state: NotifyState<'_>) {
 
 /// Notifies systemd that the process is ready.
 pub fn ready() {
-    notify(NotifyState::Ready);
+    notify_systemd(NotifyState::Ready);
 }
 
 /// Notifies systemd that the process is shutting down.
 pub fn stopping() {
-    notify(NotifyState::Stopping);
+    notify_systemd(NotifyState::Stopping);
 }
 
 /// Resets the systemd watchdog. A role's main loop calls this on each iteration, so that a hung process is
@@ -42,6 +42,6 @@ pub fn alive() {
         .unwrap_or_else(std::sync::PoisonError::into_inner);
     if last_sent.is_none_or(|at| at.elapsed() >= WATCHDOG_INTERVAL) {
         *last_sent = Some(Instant::now());
-        notify(NotifyState::Watchdog);
+        notify_systemd(NotifyState::Watchdog);
     }
 }

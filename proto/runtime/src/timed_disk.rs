@@ -33,7 +33,7 @@ static LATENCY_HISTOGRAMS: LazyLock<prometheus::Result<HistogramVec>> = LazyLock
 });
 
 /// Returns the latency histograms, for registration.
-pub(crate) fn times() -> prometheus::Result<HistogramVec> {
+pub(crate) fn latency_histograms() -> prometheus::Result<HistogramVec> {
     LATENCY_HISTOGRAMS
         .as_ref()
         .map(Clone::clone)
@@ -52,7 +52,7 @@ static ERROR_COUNTERS: LazyLock<prometheus::Result<IntCounterVec>> = LazyLock::n
 });
 
 /// Returns the error counters, for registration.
-pub(crate) fn errors() -> prometheus::Result<IntCounterVec> {
+pub(crate) fn error_counters() -> prometheus::Result<IntCounterVec> {
     ERROR_COUNTERS
         .as_ref()
         .map(Clone::clone)
@@ -74,7 +74,7 @@ struct DiskMetrics {
     sync: OperationMetrics,
 }
 
-fn timed<T>(
+fn run_and_record_metrics<T>(
     operation: Option<&OperationMetrics>,
     work: impl FnOnce() -> io::Result<T>,
 ) -> io::Result<T> {
@@ -165,31 +165,31 @@ struct TimedFile {
 
 impl DiskFile for TimedFile {
     fn write_at(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.write), || {
+        run_and_record_metrics(self.times.as_ref().map(|times| &times.write), || {
             self.file.write_at(parts, offset)
         })
     }
 
     fn write_past_cache(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.write), || {
+        run_and_record_metrics(self.times.as_ref().map(|times| &times.write), || {
             self.file.write_past_cache(parts, offset)
         })
     }
 
     fn write_zeros(&self, range: Range<u64>) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.write), || {
+        run_and_record_metrics(self.times.as_ref().map(|times| &times.write), || {
             self.file.write_zeros(range)
         })
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.read), || {
+        run_and_record_metrics(self.times.as_ref().map(|times| &times.read), || {
             self.file.read_at(buffer, offset)
         })
     }
 
     fn read_vec(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        timed(self.times.as_ref().map(|times| &times.read), || {
+        run_and_record_metrics(self.times.as_ref().map(|times| &times.read), || {
             self.file.read_vec(offset, length)
         })
     }
@@ -208,13 +208,13 @@ impl DiskFile for TimedFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.sync), || {
+        run_and_record_metrics(self.times.as_ref().map(|times| &times.sync), || {
             self.file.sync_data()
         })
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        timed(self.times.as_ref().map(|times| &times.sync), || {
+        run_and_record_metrics(self.times.as_ref().map(|times| &times.sync), || {
             self.file.sync_all()
         })
     }
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(disk.open("log").unwrap().read_vec(8, 6).unwrap(), b"onetwo");
 
         let count = |operation| {
-            times()
+            latency_histograms()
                 .unwrap()
                 .with_label_values(&["timed", operation])
                 .get_sample_count()
@@ -250,7 +250,7 @@ mod tests {
         assert_eq!(["read", "write", "sync"].map(count), [1, 1, 1]);
 
         let failed = |operation| {
-            errors()
+            error_counters()
                 .unwrap()
                 .with_label_values(&["timed", operation])
                 .get()

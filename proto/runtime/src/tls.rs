@@ -39,7 +39,7 @@ impl TlsFiles {
     }
 
     /// Loads the files, and returns a TLS acceptor with its certificate. The error is a message for the operator.
-    fn acceptor(&self) -> Result<(TlsAcceptor, Vec<u8>), String> {
+    fn load_acceptor(&self) -> Result<(TlsAcceptor, Vec<u8>), String> {
         let path_error =
             |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
         let pem = |path: &Path| crate::text::read_trimmed(path).map_err(|e| path_error(path, &e));
@@ -102,8 +102,8 @@ pub struct Tls {
 impl Tls {
     /// Loads the certificate and key. The error is a message for the operator.
     pub fn new(files: TlsFiles) -> Result<Self, String> {
-        let modified_at = modified(&files);
-        let (acceptor, certificate) = files.acceptor()?;
+        let modified_at = modification_times(&files);
+        let (acceptor, certificate) = files.load_acceptor()?;
         Ok(Self {
             files,
             modified_at,
@@ -116,10 +116,10 @@ impl Tls {
     /// Returns the acceptor for the next connection, reloading the files if they have changed. If the new
     /// files are invalid, the previous certificate stays in use.
     pub fn acceptor(&mut self) -> &TlsAcceptor {
-        let now = modified(&self.files);
+        let now = modification_times(&self.files);
         if now != self.modified_at {
             self.modified_at = now;
-            let loaded = self.files.acceptor();
+            let loaded = self.files.load_acceptor();
             self.has_invalid_files = loaded.is_err();
             match loaded {
                 Ok(loaded) => (self.acceptor, self.certificate) = loaded,
@@ -153,14 +153,14 @@ impl Tls {
         &mut self,
         stream: TcpStream,
         client_certificate: Arc<OnceLock<Vec<u8>>>,
-    ) -> Stream {
-        Stream::Handshake(Box::new(self.acceptor().accept(stream)), client_certificate)
+    ) -> MaybeTlsStream {
+        MaybeTlsStream::Handshake(Box::new(self.acceptor().accept(stream)), client_certificate)
     }
 }
 
 /// Returns the modification times of both files. They are tracked separately, because one file may be
 /// replaced later but carry an older timestamp.
-fn modified(files: &TlsFiles) -> [Option<SystemTime>; 2] {
+fn modification_times(files: &TlsFiles) -> [Option<SystemTime>; 2] {
     let of = |path: &Path| {
         std::fs::metadata(path)
             .and_then(|meta| meta.modified())
@@ -170,7 +170,7 @@ fn modified(files: &TlsFiles) -> [Option<SystemTime>; 2] {
 }
 
 /// A plain TCP or TLS connection.
-pub(crate) enum Stream {
+pub(crate) enum MaybeTlsStream {
     Plain(TcpStream),
     Handshake(Box<tokio_rustls::Accept<TcpStream>>, Arc<OnceLock<Vec<u8>>>),
     Tls(Box<TlsStream<TcpStream>>),
@@ -180,9 +180,12 @@ pub(crate) enum Stream {
 trait ReadyStream: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> ReadyStream for T {}
 
-impl Stream {
+impl MaybeTlsStream {
     /// Completes a pending TLS handshake, and returns the stream once it is usable.
-    fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn ReadyStream>>> {
+    fn poll_finish_handshake(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<Pin<&mut dyn ReadyStream>>> {
         if let Self::Handshake(accept, client_certificate) = self {
             let stream = ready!(Pin::new(&mut **accept).poll(cx))?;
             if let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() {
@@ -200,30 +203,30 @@ impl Stream {
     }
 }
 
-impl AsyncRead for Stream {
+impl AsyncRead for MaybeTlsStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.poll_open(cx))?.poll_read(cx, buf)
+        ready!(self.poll_finish_handshake(cx))?.poll_read(cx, buf)
     }
 }
 
-impl AsyncWrite for Stream {
+impl AsyncWrite for MaybeTlsStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.poll_open(cx))?.poll_write(cx, bytes)
+        ready!(self.poll_finish_handshake(cx))?.poll_write(cx, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_open(cx))?.poll_flush(cx)
+        ready!(self.poll_finish_handshake(cx))?.poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_open(cx))?.poll_shutdown(cx)
+        ready!(self.poll_finish_handshake(cx))?.poll_shutdown(cx)
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn describe_disks(
 
 /// Lists the disks that are slow in absolute terms, or compared with at least two other disks. Disks that
 /// have not been busy for ten minutes are left out of the comparison.
-pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_slow_disks(status: &ClusterStatus) -> Option<String> {
     let responding = status
         .nodes
         .iter()

@@ -113,7 +113,7 @@ pub struct GatewayCheck {
     pub promise: &'static str,
     advice: &'static str,
     /// Runs the check. Returns a description of the problem, or `None` if the check passes.
-    broken: fn(&GatewayStatus) -> Option<String>,
+    find_problem: fn(&GatewayStatus) -> Option<String>,
 }
 
 /// All health checks of gateways.
@@ -122,7 +122,7 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
         code: "GATEWAYS_DOWN",
         promise: "Every gateway that has not shut down reports to the leader at least every 15 seconds",
         advice: "start the gateway; if it is gone permanently, run `wmall node revoke NAME`",
-        broken: |gateway| {
+        find_problem: |gateway| {
             gateway
                 .is_down()
                 .then(|| format!("has not reported for {}", span(gateway.silent_ms)))
@@ -133,7 +133,7 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
         promise: "No gateway responded with 500, 503 or 507, or cut off a response, in the last minute",
         advice: "resolve the other findings first, then read the gateway's log; if it is overloaded, raise \
                  `memory` or add a gateway",
-        broken: |gateway| {
+        find_problem: |gateway| {
             let failed = gateway.current_report()?.failed;
             (failed > 0).then(|| format!("failed {failed} request(s) in the last minute"))
         },
@@ -142,7 +142,7 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
         code: "GATEWAY_CERTIFICATE",
         promise: "The cluster and HTTPS certificates of every gateway have a quarter of their validity period left",
         advice: "read the gateway's log for renewal errors; for HTTPS, replace the files under `[tls]`",
-        broken: |gateway| {
+        find_problem: |gateway| {
             let report = gateway.current_report()?;
             if report.https == Some(Validity::default()) {
                 return Some("cannot load its new HTTPS certificate, and would not restart".into());
@@ -185,7 +185,7 @@ pub fn gateway_health(gateways: &[GatewayStatus]) -> Vec<Finding> {
     let finding = |&GatewayCheck {
                        code,
                        advice,
-                       broken,
+                       find_problem: broken,
                        ..
                    }: &GatewayCheck| {
         let problems: Vec<String> = gateways

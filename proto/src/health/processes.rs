@@ -25,7 +25,7 @@ pub fn heard(
     members.chain(nodes)
 }
 
-pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_version_skew(status: &ClusterStatus) -> Option<String> {
     let mut releases: BTreeMap<&str, u64> = BTreeMap::new();
     let mut known = u32::MAX;
     let mut processes = 0;
@@ -54,7 +54,7 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
     })
 }
 
-pub(super) fn certificates_expiring(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_expiring_certificates(status: &ClusterStatus) -> Option<String> {
     let late = |facts: &ProcessFacts| facts.certificate_ms < facts.certificate_life_ms / 4;
     let late = heard(status).filter(|(_, _, facts)| late(facts));
     let named: Vec<String> = late
@@ -64,7 +64,7 @@ pub(super) fn certificates_expiring(status: &ClusterStatus) -> Option<String> {
 }
 
 /// Lists the nodes with small UDP buffers, except those on loopback, where small buffers lose no packets.
-pub(super) fn buffers_small(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_small_udp_buffers(status: &ClusterStatus) -> Option<String> {
     let is_local = |address: &Address| matches!(address.host(), Host::Ip(ip) if ip.is_loopback());
     let small = |facts: &Option<ProcessFacts>| facts.is_some_and(|facts| facts.small_buffers);
     let is_remote = |text: &str| {
@@ -88,7 +88,7 @@ pub(super) fn buffers_small(status: &ClusterStatus) -> Option<String> {
     (!named.is_empty()).then(|| format!("UDP buffers are too small on: {}", named.join(", ")))
 }
 
-pub(super) fn settings_changed(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_overridden_settings(status: &ClusterStatus) -> Option<String> {
     let changed = heard(status).filter(|(_, _, facts)| facts.changed_settings > 0);
     let named: Vec<String> = changed
         .map(|(name, _, facts)| format!("{} on {name}", facts.changed_settings))
@@ -101,7 +101,7 @@ pub(super) fn settings_changed(status: &ClusterStatus) -> Option<String> {
     })
 }
 
-pub(super) fn nodes_flapping(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_flapping_nodes(status: &ClusterStatus) -> Option<String> {
     let flaps = |node: &&NodeStatus| node.returns >= FLAPPING_RETURNS;
     let describe = |node: &NodeStatus| format!("{} ({} times)", node.name, node.returns);
     let named: Vec<String> = status.nodes.iter().filter(flaps).map(describe).collect();

@@ -13,10 +13,10 @@ pub const TOO_FEW_NODES: Promise = Promise {
     promise: "Every pool that has data has enough nodes for its scheme",
     known_by: "the disks that are neither down nor draining cannot hold a replica set under the zone rule",
     advice: "start or undrain a data node, or add one",
-    broken: too_few_nodes,
+    broken: describe_node_shortage,
 };
 
-fn too_few_nodes(status: &ClusterStatus) -> Option<String> {
+fn describe_node_shortage(status: &ClusterStatus) -> Option<String> {
     if !status.capacity.lacks_nodes() {
         return None;
     }
@@ -47,14 +47,15 @@ fn too_few_nodes(status: &ClusterStatus) -> Option<String> {
 /// Returns a warning if the cluster accepts writes now, but would be too full to accept them after
 /// losing its largest node. If the loss would leave too few nodes for a pool's redundancy scheme,
 /// that is not a lack of space, and nothing is reported.
-pub(super) fn capacity_after_loss(status: &ClusterStatus) -> Option<String> {
-    const FULL: std::ops::Range<u64> = CapacityLevel::WRITES_STOP_PPM..CapacityReport::NO_ROOM_PPM;
+pub(super) fn describe_fullness_after_node_loss(status: &ClusterStatus) -> Option<String> {
+    const WRITES_STOPPED_PPM_RANGE: std::ops::Range<u64> =
+        CapacityLevel::WRITES_STOP_PPM..CapacityReport::NO_ROOM_PPM;
     let loss = status
         .capacity
         .without_largest_node
         .as_ref()
-        .filter(|loss| FULL.contains(&loss.ratio_ppm));
-    let is_full = status.capacity.ratio_ppm >= FULL.start;
+        .filter(|loss| WRITES_STOPPED_PPM_RANGE.contains(&loss.ratio_ppm));
+    let is_full = status.capacity.ratio_ppm >= WRITES_STOPPED_PPM_RANGE.start;
 
     let describe = |loss: &Loss| {
         format!(
@@ -66,18 +67,18 @@ pub(super) fn capacity_after_loss(status: &ClusterStatus) -> Option<String> {
     loss.filter(|_| !is_full).map(describe)
 }
 
-pub(super) fn metadata_full(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_full_metadata(status: &ClusterStatus) -> Option<String> {
     let why = status.metadata_full.as_ref()?;
     Some(format!(
         "{why}; writes that grow the metadata are rejected until space is freed"
     ))
 }
 
-pub(super) fn metadata_low(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_low_metadata_space(status: &ClusterStatus) -> Option<String> {
     describe_low_volumes(status, VolumeUse::Metadata)
 }
 
-pub(super) fn backup_low(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_low_backup_space(status: &ClusterStatus) -> Option<String> {
     describe_low_volumes(status, VolumeUse::Backup)
 }
 
@@ -98,7 +99,7 @@ fn describe_low_volumes(status: &ClusterStatus, holds: VolumeUse) -> Option<Stri
 
 /// Lists the configured weights and zones that await an operator's approval, or returns `None` if there are
 /// none.
-pub(super) fn layout_waiting(status: &ClusterStatus) -> Option<String> {
+pub(super) fn describe_unapproved_layout_changes(status: &ClusterStatus) -> Option<String> {
     let mut waiting = Vec::new();
     for node in &status.nodes {
         waiting.extend(

@@ -11,7 +11,7 @@ pub fn span(ms: u64) -> String {
 }
 
 /// Like [`span`], with a leading `+` or `-`.
-pub(super) fn signed_span(ms: i64) -> String {
+pub(super) fn format_signed_duration(ms: i64) -> String {
     let sign = if ms < 0 { '-' } else { '+' };
     format!("{sign}{}", span(ms.unsigned_abs()))
 }

@@ -2,12 +2,16 @@
 //!
 //! To add a check, add an entry here, a line in docs/health.md (a test prints it), and a case in `tests.rs`.
 
-use super::disks::{describe_disks, is_responding, slow_disks};
+use super::disks::{describe_disks, describe_slow_disks, is_responding};
 use super::processes::{
-    buffers_small, certificates_expiring, nodes_flapping, settings_changed, version_skew,
+    describe_expiring_certificates, describe_flapping_nodes, describe_overridden_settings,
+    describe_small_udp_buffers, describe_version_skew,
 };
-use super::space::{backup_low, capacity_after_loss, layout_waiting, metadata_full, metadata_low};
-use super::spans::{signed_span, span};
+use super::space::{
+    describe_full_metadata, describe_fullness_after_node_loss, describe_low_backup_space,
+    describe_low_metadata_space, describe_unapproved_layout_changes,
+};
+use super::spans::{format_signed_duration, span};
 use super::{
     BACKUP_INTERVALS, MEMBER_BEHIND, MEMBER_SILENT_MS, Promise, SOON_DAYS, Severity,
     UNREACHABLE_CALLS, WRITES_WAIT_MS,
@@ -83,7 +87,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "a replica set has too few writable disks, or too few zones, for a write quorum",
         advice: "start the nodes that `wmall node ls` shows as down, or wait for repairs to replace their \
              disks",
-        broken: writes_refused,
+        broken: describe_unwritable_groups,
     },
     Promise {
         code: "WRITES_FENCED",
@@ -92,7 +96,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "the upload fence of the metadata or of a disk is ahead of the cluster clock",
         advice: "correct the nodes' clocks and wait until the cluster clock passes the fence, or wipe the \
              listed disks one at a time",
-        broken: writes_fenced,
+        broken: describe_upload_fence_ahead,
     },
     Promise {
         code: "WRITES_WAIT",
@@ -126,7 +130,7 @@ pub const TABLE: &[Promise] = &[
         promise: "Every data node sends heartbeats",
         known_by: "heartbeats",
         advice: "start these nodes, or wait for the cluster to rebuild their data on other nodes",
-        broken: nodes_down,
+        broken: describe_down_nodes,
     },
     Promise {
         code: "NODE_UNREACHABLE",
@@ -136,7 +140,7 @@ pub const TABLE: &[Promise] = &[
              ten seconds",
         advice: "check `advertise` in data-node.toml, firewalls and NAT: UDP must reach this node at that \
              address",
-        broken: nodes_unreachable,
+        broken: describe_unreachable_nodes,
     },
     Promise {
         code: "NODE_FLAPPING",
@@ -144,7 +148,7 @@ pub const TABLE: &[Promise] = &[
         promise: "Data nodes stay up",
         known_by: "a node became unresponsive and came back at least five times in the last hour",
         advice: "check the logs of the node and its supervisor for restarts, and check its network and memory",
-        broken: nodes_flapping,
+        broken: describe_flapping_nodes,
     },
     Promise {
         code: "DISKS_FAILED",
@@ -183,7 +187,7 @@ pub const TABLE: &[Promise] = &[
              minutes",
         advice: "check the disk with `smartctl -a`, `iostat -x 1` and the kernel log; drain it if it stays \
              slow",
-        broken: slow_disks,
+        broken: describe_slow_disks,
     },
     Promise {
         code: "DISKS_QUARANTINED",
@@ -223,7 +227,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "a process was rejected in the last day because another process uses its name",
         advice: "stop the duplicate process, and wipe a cloned machine's disks before it joins; then run \
              `wmall health mute NODE_CLONED`",
-        broken: nodes_cloned,
+        broken: describe_cloned_nodes,
     },
     Promise {
         code: "JOBS_PAUSED",
@@ -270,7 +274,7 @@ pub const TABLE: &[Promise] = &[
         promise: "Cluster fullness (completeness ratio) is below 0.70",
         known_by: "bytes required at full redundancy, divided by usable capacity",
         advice: "add disks or nodes; see `wmall capacity` for details",
-        broken: |s| fullness(s, |level| level == CapacityLevel::Warning),
+        broken: |s| describe_fullness(s, |level| level == CapacityLevel::Warning),
     },
     Promise {
         code: "CAPACITY_DANGER",
@@ -278,7 +282,7 @@ pub const TABLE: &[Promise] = &[
         promise: "Cluster fullness (completeness ratio) is below 0.85",
         known_by: "bytes required at full redundancy, divided by usable capacity",
         advice: "add disks or nodes now; writes stop at 0.90",
-        broken: |s| fullness(s, |level| level == CapacityLevel::Danger),
+        broken: |s| describe_fullness(s, |level| level == CapacityLevel::Danger),
     },
     Promise {
         code: "CAPACITY_FULL",
@@ -287,7 +291,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "bytes required at full redundancy, divided by usable capacity",
         advice: "writes are being rejected: start any nodes that are down, delete data, or add disks or nodes",
         broken: |s| {
-            fullness(s, |l| {
+            describe_fullness(s, |l| {
                 matches!(
                     l,
                     CapacityLevel::WritesStopped | CapacityLevel::LedgerStopped
@@ -301,7 +305,7 @@ pub const TABLE: &[Promise] = &[
         promise: "Cluster fullness will stay below 0.70 for 30 days",
         known_by: "a forecast based on hourly usage samples",
         advice: "order disks or nodes; `wmall capacity forecast` shows how many",
-        broken: capacity_soon,
+        broken: describe_forecast_shortage,
     },
     Promise {
         code: "CAPACITY_AFTER_LOSS",
@@ -310,7 +314,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "without that node, cluster fullness would reach 0.90 and writes would stop",
         advice: "add disks or nodes before a node fails; preview the effect with `wmall capacity plan --add \
              1x16T@hall-a`",
-        broken: capacity_after_loss,
+        broken: describe_fullness_after_node_loss,
     },
     Promise {
         code: "MEMBERS_SILENT",
@@ -320,7 +324,7 @@ pub const TABLE: &[Promise] = &[
         advice: "start these metadata nodes, or repair their links; all writes stop if a majority is down",
         broken: |s| {
             let silent = |m: &MemberStatus| m.silent_ms > MEMBER_SILENT_MS;
-            describe_members(s, "metadata nodes not responding to the leader", |m| {
+            describe_metadata_nodes(s, "metadata nodes not responding to the leader", |m| {
                 silent(m).then(|| format!(" for {}", span(m.silent_ms)))
             })
         },
@@ -333,7 +337,7 @@ pub const TABLE: &[Promise] = &[
         advice: "check whether the node's disk or network is slow; if two of three nodes lag, commits wait for \
              them",
         broken: |s| {
-            describe_members(s, "metadata nodes lagging behind the leader", |m| {
+            describe_metadata_nodes(s, "metadata nodes lagging behind the leader", |m| {
                 m.behind
                     .filter(|n| *n > MEMBER_BEHIND)
                     .map(|n| format!(" by {n} entries"))
@@ -349,7 +353,7 @@ pub const TABLE: &[Promise] = &[
         advice: "mount the backup directory or free space in it; the node retries by itself; confirm with \
              `wmall meta snapshot ls`",
         broken: |s| {
-            describe_members(s, "metadata backups are failing", |m| {
+            describe_metadata_nodes(s, "metadata backups are failing", |m| {
                 m.backup
                     .as_ref()?
                     .failed
@@ -368,7 +372,7 @@ pub const TABLE: &[Promise] = &[
             let old = |b: &crate::status::BackupStatus| {
                 b.age_ms > b.every_ms.saturating_mul(BACKUP_INTERVALS)
             };
-            describe_members(s, "no recent metadata backup", |m| {
+            describe_metadata_nodes(s, "no recent metadata backup", |m| {
                 let backup = m.backup.as_ref().filter(|b| old(b))?;
                 Some(format!(" for {}", span(backup.age_ms)))
             })
@@ -382,7 +386,7 @@ pub const TABLE: &[Promise] = &[
         advice: "check the file with `wmall meta snapshot verify FILE`; if it is damaged, remove it and check \
              the disk",
         broken: |s| {
-            describe_members(s, "damaged metadata backups", |m| {
+            describe_metadata_nodes(s, "damaged metadata backups", |m| {
                 m.backup
                     .as_ref()?
                     .damaged
@@ -397,7 +401,7 @@ pub const TABLE: &[Promise] = &[
         promise: "A majority of metadata nodes has enough free space",
         known_by: "too few metadata nodes report enough free space on their data volume",
         advice: "free space on the `data_dir` volumes of these metadata nodes, or enlarge them",
-        broken: metadata_full,
+        broken: describe_full_metadata,
     },
     Promise {
         code: "METADATA_VOLUME_LOW",
@@ -405,7 +409,7 @@ pub const TABLE: &[Promise] = &[
         promise: "Every metadata node has enough free space",
         known_by: "a metadata node reports low free space on its data volume",
         advice: "free space on the node's `data_dir` volume, or enlarge it",
-        broken: metadata_low,
+        broken: describe_low_metadata_space,
     },
     Promise {
         code: "BACKUP_VOLUME_LOW",
@@ -413,7 +417,7 @@ pub const TABLE: &[Promise] = &[
         promise: "There is enough free space for the next backups",
         known_by: "a metadata node reports low free space on its backup volume",
         advice: "free space on the backup volume, or lower `keep` under `[backup]` to keep fewer backups",
-        broken: backup_low,
+        broken: describe_low_backup_space,
     },
     Promise {
         code: "LAYOUT_WAITING",
@@ -422,7 +426,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "a node registered with a weight or zone that needs an operator's approval",
         advice: "review with `wmall layout show`, then run `wmall layout accept NODE` and `wmall layout \
              apply`; or correct the node's configuration",
-        broken: layout_waiting,
+        broken: describe_unapproved_layout_changes,
     },
     Promise {
         code: "VERSION_SKEW",
@@ -432,7 +436,7 @@ pub const TABLE: &[Promise] = &[
              level",
         advice: "continue the upgrade (see `wmall upgrade status`), and finish it with `wmall upgrade \
              finalize`",
-        broken: version_skew,
+        broken: describe_version_skew,
     },
     Promise {
         code: "CERTIFICATE_ENDS",
@@ -441,7 +445,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "a node reports that less than a quarter of its certificate's validity period remains",
         advice: "check the node's log for why renewal fails, or issue a certificate manually with `wmall \
              cluster issue`",
-        broken: certificates_expiring,
+        broken: describe_expiring_certificates,
     },
     Promise {
         code: "BUFFERS_SMALL",
@@ -450,7 +454,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "a node reports small socket buffers; nodes on loopback addresses are ignored",
         advice: "on these machines, run `sysctl -w net.core.rmem_max=8388608 net.core.wmem_max=8388608`, check \
              with `wmall doctor`, then restart the nodes one at a time",
-        broken: buffers_small,
+        broken: describe_small_udp_buffers,
     },
     Promise {
         code: "SETTINGS_CHANGED",
@@ -459,7 +463,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "a node reports settings that were changed with `wmall node set`",
         advice: "to keep the settings, write them to the configuration file; then reload it with `systemctl \
              reload` (SIGHUP)",
-        broken: settings_changed,
+        broken: describe_overridden_settings,
     },
     Promise {
         code: "CLOCK_SKEW",
@@ -467,7 +471,7 @@ pub const TABLE: &[Promise] = &[
         promise: "Node clocks are within ten seconds of their median, and the cluster clock within an hour",
         known_by: "the time that each node reports, compared with the median of all nodes",
         advice: "correct the clocks of these nodes; check them with `timedatectl` and `chronyc tracking`",
-        broken: clock_skew,
+        broken: describe_clock_skew,
     },
 ];
 
@@ -480,7 +484,7 @@ fn node_names<'a>(nodes: impl Iterator<Item = &'a NodeStatus>) -> String {
 
 /// Builds the message `what: NODE; ...`. A metadata node is listed if `detail` returns `Some` for
 /// it, and that text follows its name. Returns `None` if no node is listed.
-fn describe_members(
+fn describe_metadata_nodes(
     status: &ClusterStatus,
     what: &str,
     detail: impl Fn(&MemberStatus) -> Option<String>,
@@ -493,7 +497,7 @@ fn describe_members(
     (!named.is_empty()).then(|| format!("{what}: {}", named.join("; ")))
 }
 
-fn writes_refused(status: &ClusterStatus) -> Option<String> {
+fn describe_unwritable_groups(status: &ClusterStatus) -> Option<String> {
     let describe_pool = |p: &RefusingPool| {
         format!(
             "{} of {} placement groups of pool {}",
@@ -511,7 +515,7 @@ fn writes_refused(status: &ClusterStatus) -> Option<String> {
     (!pools.is_empty()).then(describe)
 }
 
-fn writes_fenced(status: &ClusterStatus) -> Option<String> {
+fn describe_upload_fence_ahead(status: &ClusterStatus) -> Option<String> {
     let ahead = |fence: u64| fence.checked_sub(status.now_ms).filter(|ms| *ms > 0);
     if let Some(ms) = ahead(status.writes.fenced_before_ms) {
         return Some(format!(
@@ -527,7 +531,7 @@ fn writes_fenced(status: &ClusterStatus) -> Option<String> {
     )
 }
 
-fn nodes_down(status: &ClusterStatus) -> Option<String> {
+fn describe_down_nodes(status: &ClusterStatus) -> Option<String> {
     let is_down = |n: &&NodeStatus| n.state != NodeState::Up && n.maintenance_until_ms.is_none();
     let count = status.nodes.iter().filter(is_down).count();
     let down = node_names(status.nodes.iter().filter(is_down));
@@ -539,7 +543,7 @@ fn nodes_down(status: &ClusterStatus) -> Option<String> {
     })
 }
 
-fn nodes_unreachable(status: &ClusterStatus) -> Option<String> {
+fn describe_unreachable_nodes(status: &ClusterStatus) -> Option<String> {
     let is_cut_off =
         |n: &&NodeStatus| n.state == NodeState::Up && n.failed_calls >= UNREACHABLE_CALLS;
     let describe = |n: &NodeStatus| {
@@ -563,7 +567,7 @@ fn nodes_unreachable(status: &ClusterStatus) -> Option<String> {
     })
 }
 
-fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
+fn describe_cloned_nodes(status: &ClusterStatus) -> Option<String> {
     let describe = |c: &CloneStatus| match &c.refused {
         Some(refused) => {
             format!(
@@ -582,7 +586,10 @@ fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
 }
 
 /// Describes the cluster's fullness if `applies_to` accepts its capacity level.
-fn fullness(status: &ClusterStatus, applies_to: impl Fn(CapacityLevel) -> bool) -> Option<String> {
+fn describe_fullness(
+    status: &ClusterStatus,
+    applies_to: impl Fn(CapacityLevel) -> bool,
+) -> Option<String> {
     let capacity = &status.capacity;
     // If a pool has too few nodes, measure fullness by the bytes that the disks report as used. A
     // leader of an earlier release reports `Danger` in that case however full the cluster is, so
@@ -604,7 +611,7 @@ fn fullness(status: &ClusterStatus, applies_to: impl Fn(CapacityLevel) -> bool) 
     })
 }
 
-fn capacity_soon(status: &ClusterStatus) -> Option<String> {
+fn describe_forecast_shortage(status: &ClusterStatus) -> Option<String> {
     let left = status
         .forecast
         .as_ref()
@@ -614,13 +621,13 @@ fn capacity_soon(status: &ClusterStatus) -> Option<String> {
     is_near.then(|| format!("cluster fullness (completeness ratio) may reach 0.70 in {left} days"))
 }
 
-fn clock_skew(status: &ClusterStatus) -> Option<String> {
+fn describe_clock_skew(status: &ClusterStatus) -> Option<String> {
     let off = status
         .clocks
         .iter()
         .filter(|c| c.off_ms.unsigned_abs() > CLOCK_SLACK_MS);
     let mut clocks: Vec<String> = off
-        .map(|c| format!("{} by {}", c.name, signed_span(c.off_ms)))
+        .map(|c| format!("{} by {}", c.name, format_signed_duration(c.off_ms)))
         .collect();
 
     if status.clock_behind_ms > UPLOAD_SKEW_MS {

@@ -1,4 +1,4 @@
-use super::spans::{signed_span, span};
+use super::spans::{format_signed_duration, span};
 use super::*;
 use crate::capacity::{CapacityLevel, CapacityReport, Crossing, Forecast, Loss, PeerAdvice};
 use crate::grade::GradeCounts;
@@ -563,7 +563,7 @@ fn durations_use_a_single_unit() {
     let spans = [0, 119_999, 120_000, 7_199_999, 7_200_000, 172_800_000].map(span);
     assert_eq!(spans, ["0 s", "119 s", "2 min", "119 min", "2 h", "2 d"]);
     assert_eq!(
-        [-11_000, 300_000, -10_800_000].map(signed_span),
+        [-11_000, 300_000, -10_800_000].map(format_signed_duration),
         ["-11 s", "+5 min", "-3 h"]
     );
 }

@@ -24,15 +24,15 @@ use crate::receipt::SignedReceipt;
 use crate::versions::Properties;
 
 /// Range of wire tags for calls to data nodes.
-static DATA_TAGS: AllowedEnumVariants = AllowedEnumVariants::Range {
+static DATA_REQUEST_TAG_RANGE: AllowedEnumVariants = AllowedEnumVariants::Range {
     min: CallKind::Challenge as u32,
     max: CallKind::ReadLeaf as u32,
 };
 
 /// Wire tags of the requests that wrap another one.
-const GRANTING_TAG: u32 = 128;
-const GRANTED_TAG: u32 = 129;
-const PROVEN_TAG: u32 = 130;
+const GRANTING_REQUEST_WIRE_TAG: u32 = 128;
+const GRANTED_REQUEST_WIRE_TAG: u32 = 129;
+const PROVEN_REQUEST_WIRE_TAG: u32 = 130;
 
 /// Any request.
 ///
@@ -448,9 +448,13 @@ impl Encode for Request {
         match self {
             Self::Metadata(request) => request.encode(encoder),
             Self::Data(request) => request.encode(encoder),
-            Self::Granting(request) => (GRANTING_TAG, request).encode(encoder),
-            Self::Granted(passes, request) => (GRANTED_TAG, passes, request).encode(encoder),
-            Self::Proven(proof, request) => (PROVEN_TAG, proof, request).encode(encoder),
+            Self::Granting(request) => (GRANTING_REQUEST_WIRE_TAG, request).encode(encoder),
+            Self::Granted(passes, request) => {
+                (GRANTED_REQUEST_WIRE_TAG, passes, request).encode(encoder)
+            }
+            Self::Proven(proof, request) => {
+                (PROVEN_REQUEST_WIRE_TAG, proof, request).encode(encoder)
+            }
         }
     }
 }
@@ -464,12 +468,12 @@ impl<C> Decode<C> for Request {
             .peek_read(4)
             .and_then(|bytes| bytes.first_chunk());
         match tag.map_or(0, |tag| u32::from_le_bytes(*tag)) {
-            GRANTING_TAG => {
+            GRANTING_REQUEST_WIRE_TAG => {
                 Decode::decode(decoder).map(|(_, request): (u32, _)| Self::Granting(request))
             }
-            GRANTED_TAG => Decode::decode(decoder)
+            GRANTED_REQUEST_WIRE_TAG => Decode::decode(decoder)
                 .map(|(_, passes, request): (u32, _, _)| Self::Granted(passes, request)),
-            PROVEN_TAG => Decode::decode(decoder)
+            PROVEN_REQUEST_WIRE_TAG => Decode::decode(decoder)
                 .map(|(_, proof, request): (u32, _, _)| Self::Proven(proof, request)),
             tag if tag >= CallKind::Challenge as u32 => {
                 DataRequest::decode(decoder).map(Self::Data)
@@ -517,7 +521,7 @@ impl<C> Decode<C> for DataRequest {
             Some(CallKind::ReadLeaf) => Decode::decode(decoder).map(Self::ReadLeaf),
             _ => Err(DecodeError::UnexpectedVariant {
                 type_name: "Request",
-                allowed: &DATA_TAGS,
+                allowed: &DATA_REQUEST_TAG_RANGE,
                 found,
             }),
         }

@@ -6,7 +6,7 @@ use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use crate::request::RequestTag;
-use crate::{TARGET, sampling};
+use crate::{EXPORTED_SPANS_TARGET, sampling};
 
 /// The trace context that is sent with a call: the request id and the id of the calling span. The span id is
 /// zero if the trace is not sampled.
@@ -37,11 +37,11 @@ impl Carried {
         })
     }
 
-    pub(crate) fn request(self) -> RequestTag {
+    pub(crate) fn request_tag(self) -> RequestTag {
         RequestTag(self.trace)
     }
 
-    pub(crate) fn is_traced(self) -> bool {
+    pub(crate) fn is_sampled(self) -> bool {
         self.span != [0; 8]
     }
 
@@ -83,7 +83,11 @@ impl Carried {
 
 /// Returns the span's OpenTelemetry context if its trace is sampled.
 fn sampled_context(span: &Span) -> Option<SpanContext> {
-    if !sampling::is_exporting() || span.metadata().is_none_or(|of| of.target() != TARGET) {
+    if !sampling::is_exporting()
+        || span
+            .metadata()
+            .is_none_or(|of| of.target() != EXPORTED_SPANS_TARGET)
+    {
         return None;
     }
 
@@ -93,7 +97,7 @@ fn sampled_context(span: &Span) -> Option<SpanContext> {
 }
 
 /// Returns the id of the span's trace if the trace is sampled.
-pub(crate) fn trace_of(span: &Span) -> Option<RequestTag> {
+pub(crate) fn sampled_trace_id(span: &Span) -> Option<RequestTag> {
     sampled_context(span).map(|found| RequestTag(found.trace_id().to_bytes()))
 }
 

@@ -13,9 +13,9 @@ use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter as Exporter};
 
 /// Timeout for a request to the collector.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// URL path for exporting spans. See <https://opentelemetry.io/docs/specs/otlp/#otlphttp-request>.
-const PATH: &str = "/v1/traces";
+const EXPORT_URL_PATH: &str = "/v1/traces";
 
 /// The exporter for the current collector. `None` while spans are not collected.
 static CURRENT_EXPORTER: Mutex<Option<Arc<SpanExporter>>> = Mutex::new(None);
@@ -34,7 +34,7 @@ impl HttpClient for BlockingHttpClient {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
-        let response = runtime.block_on(send(request));
+        let response = runtime.block_on(send_to_collector(request));
 
         // A name lookup that has timed out must not block the next export.
         runtime.shutdown_background();
@@ -42,12 +42,12 @@ impl HttpClient for BlockingHttpClient {
     }
 }
 
-async fn send(request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+async fn send_to_collector(request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
     // Connect to the collector directly, ignoring any proxy in the environment.
     let client = reqwest::Client::builder()
         .no_proxy()
         .tls_certs_only([])
-        .timeout(TIMEOUT)
+        .timeout(EXPORT_TIMEOUT)
         .build()?;
     let response = client.execute(request.try_into()?).await?;
 
@@ -65,7 +65,10 @@ pub(crate) fn build_exporter(address: Option<&str>) -> Result<SpanExporter, Expo
         .with_http_client(BlockingHttpClient)
         .with_retry_policy(RetryPolicy::disabled());
     if let Some(address) = address {
-        builder = builder.with_endpoint(format!("{}{PATH}", address.trim_end_matches('/')));
+        builder = builder.with_endpoint(format!(
+            "{}{EXPORT_URL_PATH}",
+            address.trim_end_matches('/')
+        ));
     }
     builder.build()
 }

@@ -16,7 +16,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::collector::{ForwardingExporter, PROCESS_RESOURCE, build_exporter, set_exporter};
 use crate::sampling::{IS_EXPORTING, SAMPLING_FRACTION};
-use crate::{TARGET, TracesConfig};
+use crate::{EXPORTED_SPANS_TARGET, TracesConfig};
 
 /// Environment variables that specify the collector. They override the settings.
 const ENDPOINT_VARS: [&str; 2] = [
@@ -32,7 +32,7 @@ const SERVICE_NAME_VAR: &str = "OTEL_SERVICE_NAME";
 /// Maximum time that an exiting process waits for the collector.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
+static TRACER_PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
 /// The collector address that was configured at start-up. A collector from the environment
 /// overrides this address, but not a different address that is configured later.
 static STARTUP_COLLECTOR: OnceLock<String> = OnceLock::new();
@@ -57,7 +57,7 @@ fn needs_tls(url: &str) -> bool {
 }
 
 /// Returns whether the environment specifies a usable collector.
-fn is_set_by_environment() -> bool {
+fn env_has_usable_collector() -> bool {
     endpoint_from_env().is_some_and(|(_, url)| !needs_tls(&url))
 }
 
@@ -78,7 +78,7 @@ where
              of a local collector that forwards them"
         );
     }
-    if !is_set_by_environment() && config.is_none() {
+    if !env_has_usable_collector() && config.is_none() {
         return None;
     }
 
@@ -98,7 +98,9 @@ where
         .with_resource(resource);
     // Sampling has already happened: only sampled requests have spans.
     let provider = provider.with_sampler(Sampler::AlwaysOn);
-    let tracer = PROVIDER.get_or_init(|| provider.build()).tracer("wmall");
+    let tracer = TRACER_PROVIDER
+        .get_or_init(|| provider.build())
+        .tracer("wmall");
 
     let config = config.cloned().unwrap_or_default();
     let _ = STARTUP_COLLECTOR.set(config.collector.clone());
@@ -111,7 +113,9 @@ where
         .with_tracer(tracer)
         .with_location(false)
         .with_threads(false);
-    Some(layer.with_filter(Targets::new().with_target(TARGET, tracing::Level::DEBUG)))
+    Some(
+        layer.with_filter(Targets::new().with_target(EXPORTED_SPANS_TARGET, tracing::Level::DEBUG)),
+    )
 }
 
 fn error_text(error: impl std::fmt::Display) -> String {
@@ -120,7 +124,7 @@ fn error_text(error: impl std::fmt::Display) -> String {
 
 /// Switches to the given collector, or to none, and sets the sampling fraction.
 fn switch_collector(exporter: Option<SpanExporter>, share: f64) -> Result<(), String> {
-    PROVIDER
+    TRACER_PROVIDER
         .get()
         .ok_or("tracing was disabled when this process started")?;
 
@@ -135,7 +139,9 @@ fn switch_collector(exporter: Option<SpanExporter>, share: f64) -> Result<(), St
 pub fn collect(config: &TracesConfig) -> Result<(), String> {
     let is_new = !config.collector.is_empty() && STARTUP_COLLECTOR.get() != Some(&config.collector);
     let exporter = match config.collector.as_str() {
-        _ if is_set_by_environment() && !is_new => Some(build_exporter(None).map_err(error_text)?),
+        _ if env_has_usable_collector() && !is_new => {
+            Some(build_exporter(None).map_err(error_text)?)
+        }
         "" => None,
         address => Some(build_exporter(Some(address)).map_err(error_text)?),
     };
@@ -144,7 +150,7 @@ pub fn collect(config: &TracesConfig) -> Result<(), String> {
 
 /// Flushes the remaining spans, waiting at most one second for the collector.
 pub fn finish() {
-    if let Some(provider) = PROVIDER.get() {
+    if let Some(provider) = TRACER_PROVIDER.get() {
         // A failed export must not fail the command.
         let _ = provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT);
     }

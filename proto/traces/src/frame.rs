@@ -14,13 +14,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 /// Number of shards of the frame table, to reduce lock contention.
-const SHARDS: usize = 16;
+const FRAME_TABLE_SHARDS: usize = 16;
 /// Maximum number of frames that `stacks` lists.
-const MAX_LISTED: usize = 1000;
+const MAX_LISTED_FRAMES: usize = 1000;
 
 static NEXT_FRAME_NUMBER: AtomicU64 = AtomicU64::new(0);
-static OPEN_FRAMES: [Mutex<BTreeMap<u64, FrameRecord>>; SHARDS] =
-    [const { Mutex::new(BTreeMap::new()) }; SHARDS];
+static OPEN_FRAMES: [Mutex<BTreeMap<u64, FrameRecord>>; FRAME_TABLE_SHARDS] =
+    [const { Mutex::new(BTreeMap::new()) }; FRAME_TABLE_SHARDS];
 
 /// An entry of the frame table: a step that a task has entered and not yet left.
 #[derive(Clone)]
@@ -33,8 +33,8 @@ struct FrameRecord {
     since: Instant,
 }
 
-fn shard(number: u64) -> MutexGuard<'static, BTreeMap<u64, FrameRecord>> {
-    OPEN_FRAMES[number as usize % SHARDS]
+fn lock_shard_of_frame(number: u64) -> MutexGuard<'static, BTreeMap<u64, FrameRecord>> {
+    OPEN_FRAMES[number as usize % FRAME_TABLE_SHARDS]
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
 }
@@ -64,23 +64,23 @@ impl Frame {
         };
 
         let number = NEXT_FRAME_NUMBER.fetch_add(1, Ordering::Relaxed);
-        shard(number).insert(number, step);
+        lock_shard_of_frame(number).insert(number, step);
         Self(number)
     }
 }
 
 impl Drop for Frame {
     fn drop(&mut self) {
-        shard(self.0).remove(&self.0);
+        lock_shard_of_frame(self.0).remove(&self.0);
     }
 }
 
 /// Formats the oldest steps in progress, grouped by task, with each task's outermost step first.
 pub fn stacks() -> String {
-    let open: BTreeMap<u64, FrameRecord> = (0..SHARDS as u64)
-        .flat_map(|number| shard(number).clone())
+    let open: BTreeMap<u64, FrameRecord> = (0..FRAME_TABLE_SHARDS as u64)
+        .flat_map(|number| lock_shard_of_frame(number).clone())
         .collect();
-    let mut listed: Vec<&FrameRecord> = open.values().take(MAX_LISTED).collect();
+    let mut listed: Vec<&FrameRecord> = open.values().take(MAX_LISTED_FRAMES).collect();
     listed.sort_by_key(|step| step.task);
 
     let mut lines = format!(

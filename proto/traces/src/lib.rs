@@ -37,19 +37,18 @@ pub use request::RequestTag;
 pub use task::Task;
 
 /// The `tracing` target of the spans that are exported.
-const TARGET: &str = "wmall::traces";
+const EXPORTED_SPANS_TARGET: &str = "wmall::traces";
 /// The `tracing` target of the spans that are not exported and only attach a request id to log lines.
-const REQUESTS_TARGET: &str = "wmall::requests";
+const REQUEST_ID_SPANS_TARGET: &str = "wmall::requests";
 
 /// Gives a CLI process its request id, which covers the whole command, and returns the command's
 /// span. Also starts a trace if the request is sampled.
 pub fn begin(name: &str) -> Span {
-    let request = tracing::error_span!(target: REQUESTS_TARGET, "command", name);
-    let traced =
-        || tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
+    let request = tracing::error_span!(target: REQUEST_ID_SPANS_TARGET, "command", name);
+    let traced = || tracing::debug_span!(target: EXPORTED_SPANS_TARGET, parent: &request, "request", otel.name = name);
     let (id, span) = start_request(name, traced);
 
-    id.set_own();
+    id.set_as_process_request_id();
     id.attach_to(&request);
     span.unwrap_or(request)
 }
@@ -59,22 +58,24 @@ fn start_request(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Opti
     let id = RequestTag::new();
     let span = sampling::is_sampled_request(name, id).then(traced);
     (
-        span.as_ref().and_then(carried::trace_of).unwrap_or(id),
+        span.as_ref()
+            .and_then(carried::sampled_trace_id)
+            .unwrap_or(id),
         span,
     )
 }
 
 fn is_in_trace() -> bool {
-    sampling::is_exporting() && carried::trace_of(&Span::current()).is_some()
+    sampling::is_exporting() && carried::sampled_trace_id(&Span::current()).is_some()
 }
 
 /// Starts a background task such as `backfill`, optionally for a disk or a placement group. Log lines within
 /// the span name the task ([`Task`]), and the span starts a new trace if it is sampled.
 pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn Display>) -> Span {
     let task = Task::new(name, disk, group);
-    let request = tracing::error_span!(target: REQUESTS_TARGET, parent: None, "task", %task);
-    let traced =
-        || tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
+    let request =
+        tracing::error_span!(target: REQUEST_ID_SPANS_TARGET, parent: None, "task", %task);
+    let traced = || tracing::debug_span!(target: EXPORTED_SPANS_TARGET, parent: &request, "task", otel.name = name, %task);
     let (id, span) = start_request(name, traced);
 
     id.attach_to(&request);
@@ -87,7 +88,7 @@ pub fn step(name: &str) -> Span {
     if !is_in_trace() {
         return Span::none();
     }
-    tracing::debug_span!(target: TARGET, "step", otel.name = name)
+    tracing::debug_span!(target: EXPORTED_SPANS_TARGET, "step", otel.name = name)
 }
 
 /// Returns a span for an outgoing call in the current trace, or a disabled span outside a trace.
@@ -95,7 +96,7 @@ pub fn call(name: &str, peer: &dyn Display) -> Span {
     if !is_in_trace() {
         return Span::none();
     }
-    tracing::debug_span!(target: TARGET, "call", otel.name = name, otel.kind = "client", %peer)
+    tracing::debug_span!(target: EXPORTED_SPANS_TARGET, "call", otel.name = name, otel.kind = "client", %peer)
 }
 
 /// Returns two spans for serving a call. The first attaches the request id to log lines. The second is nested
@@ -106,17 +107,16 @@ pub fn answer(name: &str, peer: &dyn Display, carried: Option<Carried>) -> (Span
         return (Span::none(), Span::none());
     };
 
-    let id = carried.request();
-    let request =
-        tracing::error_span!(target: REQUESTS_TARGET, "call", call = name, %peer, request = %id);
+    let id = carried.request_tag();
+    let request = tracing::error_span!(target: REQUEST_ID_SPANS_TARGET, "call", call = name, %peer, request = %id);
     id.attach_to(&request);
 
-    if !(carried.is_traced() && sampling::is_exporting()) {
+    if !(carried.is_sampled() && sampling::is_exporting()) {
         return (request, Span::none());
     }
 
     let span = tracing::debug_span!(
-        target: TARGET, parent: &request, "answer", otel.name = name, otel.kind = "server", %peer
+        target: EXPORTED_SPANS_TARGET, parent: &request, "answer", otel.name = name, otel.kind = "server", %peer
     );
     carried.set_as_parent_of(&span);
     (request, span)

@@ -21,7 +21,7 @@ pub struct RequestTag(pub(crate) [u8; 16]);
 static PROCESS_REQUEST_ID: OnceLock<RequestTag> = OnceLock::new();
 
 /// Whether a call to a node has carried a request id.
-static IS_SENT: AtomicBool = AtomicBool::new(false);
+static HAS_SENT_REQUEST_ID: AtomicBool = AtomicBool::new(false);
 
 impl fmt::Display for RequestTag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -48,18 +48,18 @@ impl RequestTag {
     /// Returns this process's request id ([`Self::own`]) if it has been sent to a node. Before that
     /// it returns `None`, because the id cannot appear in any node's log.
     pub fn sent() -> Option<Self> {
-        Self::own().filter(|_| IS_SENT.load(Ordering::Relaxed))
+        Self::own().filter(|_| HAS_SENT_REQUEST_ID.load(Ordering::Relaxed))
     }
 
     pub(crate) fn mark_sent() {
         // Store only if the flag is not set yet. A store on every call would make the threads
         // contend for the cache line.
-        if !IS_SENT.load(Ordering::Relaxed) {
-            IS_SENT.store(true, Ordering::Relaxed);
+        if !HAS_SENT_REQUEST_ID.load(Ordering::Relaxed) {
+            HAS_SENT_REQUEST_ID.store(true, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn set_own(self) {
+    pub(crate) fn set_as_process_request_id(self) {
         // A process runs only one command, so the id is set only once.
         let _ = PROCESS_REQUEST_ID.set(self);
     }

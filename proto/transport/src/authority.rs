@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose};
 use wmall_proto::ids::ClusterId;
 
-use crate::certificate::{CA_FILE, CLOCK_SKEW, cluster_of};
+use crate::certificate::{CA_FILE, MAX_CLOCK_SKEW, cluster_id_from_ca_pem};
 use crate::error::{AuthorityError, IdentityError};
 use crate::files::write_private;
 use crate::issuer::Issuer;
@@ -45,7 +45,7 @@ pub fn create_issuer(directory: &Path) -> Result<Issuer, AuthorityError> {
 
     let pem = read(CA_FILE)?;
     let key = read(CA_KEY_FILE)?;
-    let cluster = cluster_of(&pem).ok_or_else(|| IdentityError::Malformed {
+    let cluster = cluster_id_from_ca_pem(&pem).ok_or_else(|| IdentityError::Malformed {
         path: directory.join(CA_FILE).display().to_string(),
         what: "wmall cluster CA certificate",
     })?;
@@ -68,7 +68,7 @@ fn ca_params(name: &str, max_path_length: u8) -> Result<CertificateParams, rcgen
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
 
     let now = SystemTime::now();
-    params.not_before = (now - CLOCK_SKEW).into();
+    params.not_before = (now - MAX_CLOCK_SKEW).into();
     params.not_after = (now + CA_LIFETIME).into();
     Ok(params)
 }

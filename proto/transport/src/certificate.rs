@@ -8,7 +8,8 @@ use wmall_proto::ids::ClusterId;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Tolerated clock skew between peers. A certificate's validity starts this long before it is issued.
-pub(crate) const CLOCK_SKEW: Duration = Duration::from_millis(wmall_proto::clock::UPLOAD_SKEW_MS);
+pub(crate) const MAX_CLOCK_SKEW: Duration =
+    Duration::from_millis(wmall_proto::clock::UPLOAD_SKEW_MS);
 
 /// The file in an identity directory that holds the cluster CA's certificate.
 pub(crate) const CA_FILE: &str = "ca.pem";
@@ -22,7 +23,7 @@ pub(crate) const PREVIOUS_CERT_FILE: &str = "cert.former.pem";
 pub(crate) const KEY_FILE: &str = "key.pem";
 
 /// Extracts the cluster id from the common name of a PEM-encoded CA certificate.
-pub(crate) fn cluster_of(pem: &str) -> Option<ClusterId> {
+pub(crate) fn cluster_id_from_ca_pem(pem: &str) -> Option<ClusterId> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
     let (_, parsed) = X509Certificate::from_der(&der).ok()?;
     let name = parsed.subject().iter_common_name().next()?.as_str().ok()?;

@@ -16,7 +16,7 @@ use quinn_proto::RttEstimator;
 const INITIAL_WINDOW: u64 = 128 << 10;
 /// Bytes added to the bounds of the congestion window, so that small windows grow faster and
 /// competing connections converge on equal shares of the link.
-const HEADROOM: u64 = 16 << 10;
+const WINDOW_HEADROOM_BYTES: u64 = 16 << 10;
 /// The estimated delivery rate is the maximum over this many recent round trips.
 const RATE_WINDOW_ROUNDS: usize = 8;
 /// The minimum congestion window during a connection's startup phase, as a multiple of the
@@ -24,19 +24,19 @@ const RATE_WINDOW_ROUNDS: usize = 8;
 const STARTUP_GAIN: f64 = 2.5;
 /// The minimum congestion window after the startup phase, as a multiple of the bandwidth-delay
 /// product.
-const GAIN: f64 = 1.3;
+const STEADY_STATE_WINDOW_GAIN: f64 = 1.3;
 /// A connection's startup phase ends after this many round trips in which the delivery rate has not
-/// grown by a factor of `GAIN`.
-const FLAT_ROUNDS: u32 = 3;
+/// grown by a factor of `STEADY_STATE_WINDOW_GAIN`.
+const STARTUP_MAX_ROUNDS_WITHOUT_GROWTH: u32 = 3;
 /// A round trip that loses more than this share of its bytes counts as congested.
-const HEAVY_LOSS: f64 = 0.1;
+const CONGESTED_LOSS_FRACTION: f64 = 0.1;
 /// The congestion window is capped so that packets wait in router queues for at most one round trip
 /// plus this time.
 const EXTRA_QUEUE_DELAY: Duration = Duration::from_millis(50);
 /// How long round trips must stay unexpectedly slow, while the congestion window is small, before
 /// the network route is assumed to have changed. The longer round trip then becomes the new
 /// baseline.
-const REROUTED_AFTER: Duration = Duration::from_secs(5);
+const ASSUME_ROUTE_CHANGE_AFTER: Duration = Duration::from_secs(5);
 
 /// Estimates the path's rate from the bytes that each round trip delivers.
 #[derive(Clone, Default)]
@@ -45,10 +45,10 @@ struct PathEstimate {
     rates: VecDeque<f64>,
     /// The shortest round trip on the current route.
     round_trip: Duration,
-    /// The rate when it last grew by a factor of `GAIN` during startup.
+    /// The rate when it last grew by a factor of `STEADY_STATE_WINDOW_GAIN` during startup.
     last_growth_rate: f64,
-    /// Number of round trips since the delivery rate last grew by a factor of `GAIN`. The startup
-    /// phase has ended once this reaches `FLAT_ROUNDS`.
+    /// Number of round trips since the delivery rate last grew by a factor of `STEADY_STATE_WINDOW_GAIN`. The startup
+    /// phase has ended once this reaches `STARTUP_MAX_ROUNDS_WITHOUT_GROWTH`.
     flat_rounds: u32,
     is_congested: bool,
     /// Since when every round trip has taken longer than twice `round_trip` plus
@@ -67,7 +67,7 @@ struct RoundStats {
 }
 
 impl PathEstimate {
-    fn rate(&self) -> f64 {
+    fn max_recent_delivery_rate(&self) -> f64 {
         self.rates.iter().copied().fold(0.0, f64::max)
     }
 
@@ -80,28 +80,31 @@ impl PathEstimate {
 
         let is_rerouted = self
             .delayed_since
-            .is_some_and(|since| now >= since + REROUTED_AFTER);
+            .is_some_and(|since| now >= since + ASSUME_ROUTE_CHANGE_AFTER);
         if is_rerouted || sample < self.round_trip || self.round_trip.is_zero() {
             self.round_trip = sample;
         }
     }
 
-    fn add(&mut self, round: RoundStats, took: Duration) {
+    fn record_round(&mut self, round: RoundStats, took: Duration) {
         let rate = round.delivered as f64 / took.max(Duration::from_micros(1)).as_secs_f64();
 
-        // Adding `HEADROOM` keeps a round of only a few packets from counting as congested.
-        self.is_congested =
-            round.lost as f64 > HEAVY_LOSS * (round.delivered + round.lost + HEADROOM) as f64;
+        // Adding `WINDOW_HEADROOM_BYTES` keeps a round of only a few packets from counting as congested.
+        self.is_congested = round.lost as f64
+            > CONGESTED_LOSS_FRACTION
+                * (round.delivered + round.lost + WINDOW_HEADROOM_BYTES) as f64;
         if self.is_congested {
             self.rates.drain(..self.rates.len().saturating_sub(1));
-            self.flat_rounds = FLAT_ROUNDS;
-        } else if round.was_idle && rate < self.rate() {
+            self.flat_rounds = STARTUP_MAX_ROUNDS_WITHOUT_GROWTH;
+        } else if round.was_idle && rate < self.max_recent_delivery_rate() {
             return;
-        } else if rate >= GAIN * self.last_growth_rate && self.flat_rounds < FLAT_ROUNDS {
+        } else if rate >= STEADY_STATE_WINDOW_GAIN * self.last_growth_rate
+            && self.flat_rounds < STARTUP_MAX_ROUNDS_WITHOUT_GROWTH
+        {
             self.last_growth_rate = rate;
             self.flat_rounds = 0;
         } else if !round.was_idle {
-            self.flat_rounds = FLAT_ROUNDS.min(self.flat_rounds + 1);
+            self.flat_rounds = STARTUP_MAX_ROUNDS_WITHOUT_GROWTH.min(self.flat_rounds + 1);
         }
 
         self.rates
@@ -109,19 +112,21 @@ impl PathEstimate {
         self.rates.push_back(rate);
     }
 
-    fn floor(&self) -> u64 {
-        let product = self.rate() * self.round_trip.as_secs_f64();
+    fn min_window_bytes(&self) -> u64 {
+        let product = self.max_recent_delivery_rate() * self.round_trip.as_secs_f64();
         if self.is_congested {
-            ((1.0 - HEAVY_LOSS) * product) as u64
-        } else if self.flat_rounds < FLAT_ROUNDS {
+            ((1.0 - CONGESTED_LOSS_FRACTION) * product) as u64
+        } else if self.flat_rounds < STARTUP_MAX_ROUNDS_WITHOUT_GROWTH {
             INITIAL_WINDOW.max((STARTUP_GAIN * product) as u64)
         } else {
-            (GAIN * product) as u64 + HEADROOM
+            (STEADY_STATE_WINDOW_GAIN * product) as u64 + WINDOW_HEADROOM_BYTES
         }
     }
 
-    fn ceiling(&self) -> u64 {
-        (self.rate() * (2 * self.round_trip + EXTRA_QUEUE_DELAY).as_secs_f64()) as u64 + HEADROOM
+    fn max_window_bytes(&self) -> u64 {
+        (self.max_recent_delivery_rate() * (2 * self.round_trip + EXTRA_QUEUE_DELAY).as_secs_f64())
+            as u64
+            + WINDOW_HEADROOM_BYTES
     }
 }
 
@@ -204,12 +209,12 @@ impl Controller for BoundedCubic {
                 },
             );
             let took = now.saturating_duration_since(self.round_started);
-            self.estimate.add(round, took);
+            self.estimate.record_round(round, took);
             self.loss.add(round, took);
 
             self.round_started = now;
-            self.floor = self.estimate.floor();
-            self.ceiling = self.estimate.ceiling();
+            self.floor = self.estimate.min_window_bytes();
+            self.ceiling = self.estimate.max_window_bytes();
         }
     }
 
@@ -306,12 +311,12 @@ mod tests {
 
             for product in products {
                 for _ in 0..40 {
-                    let sent = estimate.floor();
+                    let sent = estimate.min_window_bytes();
                     let delivered = (sent as f64 * (1.0 - loss)).min(1.5 * product);
                     let round = RoundStats { delivered: delivered as u64, lost: sent - delivered as u64, was_idle: false };
-                    estimate.add(round, round_trip.mul_f64((delivered / product).max(1.0)));
+                    estimate.record_round(round, round_trip.mul_f64((delivered / product).max(1.0)));
                 }
-                prop_assert!((product..1.5 * product).contains(&(estimate.floor() as f64)));
+                prop_assert!((product..1.5 * product).contains(&(estimate.min_window_bytes() as f64)));
             }
         }
     }

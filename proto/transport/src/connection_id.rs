@@ -14,12 +14,12 @@ const TAG_BYTES: usize = 4;
 
 /// Generates a random nonce followed by a keyed tag. The tag lets a restarted process recognise its own ids
 /// and send stateless resets for those only.
-struct TaggedIds {
+struct TaggedConnectionIdGenerator {
     key: [u8; 32],
     nonces: RandomConnectionIdGenerator,
 }
 
-impl TaggedIds {
+impl TaggedConnectionIdGenerator {
     fn new(key: [u8; 32]) -> Self {
         Self {
             key,
@@ -27,21 +27,21 @@ impl TaggedIds {
         }
     }
 
-    fn tagged(&self, nonce: &[u8]) -> ConnectionId {
+    fn id_from_nonce(&self, nonce: &[u8]) -> ConnectionId {
         let tag = blake3::keyed_hash(&self.key, nonce);
         ConnectionId::new(&[nonce, &tag.as_bytes()[..TAG_BYTES]].concat())
     }
 }
 
-impl ConnectionIdGenerator for TaggedIds {
+impl ConnectionIdGenerator for TaggedConnectionIdGenerator {
     fn generate_cid(&mut self) -> ConnectionId {
         let nonce = self.nonces.generate_cid();
-        self.tagged(&nonce)
+        self.id_from_nonce(&nonce)
     }
 
     fn validate(&self, id: &ConnectionId) -> Result<(), InvalidCid> {
         let nonce = id.get(..NONCE_BYTES).ok_or(InvalidCid)?;
-        if self.tagged(nonce) == *id {
+        if self.id_from_nonce(nonce) == *id {
             Ok(())
         } else {
             Err(InvalidCid)
@@ -59,7 +59,7 @@ impl ConnectionIdGenerator for TaggedIds {
 
 /// Makes an endpoint use ids that are tagged with `key`.
 pub(crate) fn use_tagged_ids(config: &mut EndpointConfig, key: [u8; 32]) {
-    config.cid_generator(move || Box::new(TaggedIds::new(key)));
+    config.cid_generator(move || Box::new(TaggedConnectionIdGenerator::new(key)));
 }
 
 /// Returns the settings of an endpoint whose ids need not be recognised after a restart.
@@ -79,13 +79,21 @@ mod tests {
     /// With 24 random bits, this many ids contain about 75 collisions.
     #[test]
     fn ids_are_unique_and_valid_only_under_their_key() {
-        let mut generator = TaggedIds::new([1; 32]);
+        let mut generator = TaggedConnectionIdGenerator::new([1; 32]);
         let ids: HashSet<ConnectionId> = (0..50_000).map(|_| generator.generate_cid()).collect();
         assert_eq!(ids.len(), 50_000);
 
         let id = generator.generate_cid();
-        assert!(TaggedIds::new([1; 32]).validate(&id).is_ok());
-        assert!(TaggedIds::new([2; 32]).validate(&id).is_err());
+        assert!(
+            TaggedConnectionIdGenerator::new([1; 32])
+                .validate(&id)
+                .is_ok()
+        );
+        assert!(
+            TaggedConnectionIdGenerator::new([2; 32])
+                .validate(&id)
+                .is_err()
+        );
         assert!(generator.validate(&ConnectionId::new(&id[..4])).is_err());
     }
 }

@@ -30,7 +30,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Total timeout for a dial to another machine, where packets may be slow or lost.
 const REMOTE_DIAL_TIMEOUT: Duration = Duration::from_millis(3500);
 /// Delay before the next address is tried. Also the lookup timeout when an IP address is already known.
-const HEAD_START: Duration = Duration::from_millis(250);
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 /// Maximum number of resolved addresses that one dial tries.
 const MAX_DIAL_ADDRESSES: usize = 8;
 
@@ -91,7 +91,7 @@ impl Resolver {
                 .is_some_and(|known| !known.last.is_empty()),
         };
         let wait = if addresses.iter().any(is_known) {
-            HEAD_START
+            NEXT_ADDRESS_DELAY
         } else {
             LOOKUP_TIMEOUT
         };
@@ -231,7 +231,7 @@ pub(crate) async fn dial<T>(
             REMOTE_DIAL_TIMEOUT
         };
     // Shorten the head start so that all attempts begin within the first half of the timeout.
-    let head_start = HEAD_START.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
+    let head_start = NEXT_ADDRESS_DELAY.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
 
     let mut untried = found.into_iter();
     let mut attempts = JoinSet::new();

@@ -13,7 +13,7 @@ use crate::credentials::Credentials;
 use crate::error::TlsError;
 use crate::holders::ServerBudgets;
 use crate::identity::{Identity, Peer};
-use crate::pool::Pool;
+use crate::pool::ConnectionPool;
 use crate::reset::ResetSecret;
 use crate::sockets::Sockets;
 use crate::target::Target;
@@ -21,7 +21,7 @@ use crate::tcp_pool::TcpPool;
 use crate::{tls, tuning};
 
 /// Maximum number of incoming connection attempts that may wait to be accepted.
-const MAX_INCOMING: usize = 1024;
+const MAX_PENDING_CONNECTIONS: usize = 1024;
 /// Maximum bytes buffered for one waiting connection attempt.
 const INCOMING_BUFFER: u64 = 64 << 10;
 /// Maximum bytes buffered for all waiting connection attempts together.
@@ -54,7 +54,7 @@ pub struct Endpoint {
     /// The revocation list. Every open connection is checked again whenever the list changes.
     pub(crate) revoked: Arc<watch::Sender<Arc<[Revocation]>>>,
     pub(crate) server_tls: Option<tls::ServerTls>,
-    pub(crate) pool: Arc<Pool>,
+    pub(crate) pool: Arc<ConnectionPool>,
     pub(crate) tcp: Arc<TcpPool>,
     /// The connections, calls and memory that each principal is using.
     pub(crate) budgets: ServerBudgets,
@@ -87,7 +87,7 @@ impl Endpoint {
     ) -> Result<Self, BindError> {
         let sockets = Sockets::bind(address, Some(ResetSecret::of(identity)));
         let sockets = sockets.map_err(|source| BindError::Socket { address, source })?;
-        let small_buffers = sockets.small_buffers();
+        let small_buffers = sockets.has_undersized_buffers();
         let (client_tls, connector) = tls::client(identity, credentials.clone())?;
 
         // This is only the default configuration. `serve` tunes each accepted connection for its peer.
@@ -96,23 +96,23 @@ impl Endpoint {
                 &tls.quic,
                 address.ip(),
                 small_buffers,
-                tuning::FULL_WINDOW,
+                tuning::MAX_WINDOW_BYTES,
             ));
         }
 
         let configure = move |address: SocketAddr| {
             let mut config = ClientConfig::new(client_tls.clone());
-            config.transport_config(tuning::transport(
+            config.transport_config(tuning::transport_config_for_peer(
                 address.ip(),
                 small_buffers,
-                tuning::FULL_WINDOW,
+                tuning::MAX_WINDOW_BYTES,
             ));
             config
         };
 
         let revoked = Arc::new(watch::Sender::new(Arc::from([])));
         let sockets = Arc::new(sockets);
-        let pool = Pool::new(
+        let pool = ConnectionPool::new(
             sockets.clone(),
             Box::new(configure),
             credentials.clone(),
@@ -153,7 +153,7 @@ impl Endpoint {
         ProcessFacts {
             certificate_ms: peer.remaining(now_ms).as_millis() as u64,
             certificate_life_ms: peer.expires_ms.saturating_sub(peer.issued_ms),
-            small_buffers: self.sockets.small_buffers(),
+            small_buffers: self.sockets.has_undersized_buffers(),
             changed_settings: 0,
         }
     }
@@ -165,7 +165,7 @@ impl Endpoint {
 
     /// Returns the name, current usage and capacity of each server resource that peers consume.
     pub fn queues(&self) -> [(&'static str, u64, u64); 4] {
-        self.budgets.queues()
+        self.budgets.usage_by_resource()
     }
 
     /// Returns the id of the cluster that this endpoint belongs to.
@@ -224,10 +224,14 @@ pub(crate) fn server_config(
 ) -> ServerConfig {
     let mut config = ServerConfig::with_crypto(tls.clone());
     config
-        .transport_config(tuning::transport(peer, small_buffers, window))
+        .transport_config(tuning::transport_config_for_peer(
+            peer,
+            small_buffers,
+            window,
+        ))
         // A NAT may give a client a new port at any time.
         .migration(true)
-        .max_incoming(MAX_INCOMING)
+        .max_incoming(MAX_PENDING_CONNECTIONS)
         .incoming_buffer_size(INCOMING_BUFFER)
         .incoming_buffer_size_total(INCOMING_BUFFER_TOTAL);
     config

@@ -24,7 +24,7 @@ use wmall_proto::share::{Bounds, Refusal};
 const MIB: u64 = 1 << 20;
 
 /// Limits on handshakes in progress. Counted per source address, because the principal is not known yet.
-const HANDSHAKES: Bounds = Bounds {
+const HANDSHAKE_LIMITS: Bounds = Bounds {
     room: 256,
     most: 128,
     kept: 64,
@@ -32,7 +32,7 @@ const HANDSHAKES: Bounds = Bounds {
     reserve: 0,
 };
 /// Limits on established connections.
-const CONNECTIONS: Bounds = Bounds {
+const CONNECTION_LIMITS: Bounds = Bounds {
     room: 1024,
     most: 256,
     kept: 256,
@@ -40,7 +40,7 @@ const CONNECTIONS: Bounds = Bounds {
     reserve: 256,
 };
 /// Limits on TCP connections, each of which takes a file descriptor. Further calls use QUIC.
-const TCP_CONNECTIONS: Bounds = Bounds {
+const TCP_CONNECTION_LIMITS: Bounds = Bounds {
     room: 112,
     most: 48,
     kept: 32,
@@ -48,16 +48,16 @@ const TCP_CONNECTIONS: Bounds = Bounds {
     reserve: 48,
 };
 /// Limits on calls in flight, from the first byte of the stream to the end of the response.
-const CALLS: Bounds = Bounds {
+const CONCURRENT_CALL_LIMITS: Bounds = Bounds {
     room: 8192,
     most: 1024,
     kept: 2048,
     first: 128,
     reserve: 2048,
 };
-/// Limits on request header bytes beyond [`FREE_HEADER_BYTES`] per call, held from their arrival to the end of the
+/// Limits on request header bytes beyond [`UNCHARGED_HEADER_BYTES`] per call, held from their arrival to the end of the
 /// call.
-const REQUEST_HEADER_BYTES: Bounds = Bounds {
+const REQUEST_HEADER_BYTE_LIMITS: Bounds = Bounds {
     room: 128 * MIB,
     most: 32 * MIB,
     kept: 64 * MIB,
@@ -65,7 +65,7 @@ const REQUEST_HEADER_BYTES: Bounds = Bounds {
     reserve: 64 * MIB,
 };
 /// Limits on response bytes that callers have not read yet.
-const RESPONSE_BYTES: Bounds = Bounds {
+const UNREAD_RESPONSE_BYTE_LIMITS: Bounds = Bounds {
     room: 256 * MIB,
     most: 64 * MIB,
     kept: 96 * MIB,
@@ -83,12 +83,12 @@ const NODE_RATE: Rate = Rate {
     burst: 80_000,
 };
 /// Number of batch items that count as one call against the rate limit.
-const ITEMS_PER_CALL: usize = 8;
+const BATCH_ITEMS_PER_RATE_TOKEN: usize = 8;
 
 /// Request headers up to this many bytes are not charged to the budget.
-pub(crate) const FREE_HEADER_BYTES: usize = 16 << 10;
+pub(crate) const UNCHARGED_HEADER_BYTES: usize = 16 << 10;
 /// Responses up to this many bytes are not charged to the budget.
-pub(crate) const FREE_RESPONSE_BYTES: usize = 16 << 10;
+pub(crate) const UNCHARGED_RESPONSE_BYTES: usize = 16 << 10;
 
 /// A principal: the role and name in a certificate. All its certificates and processes share the same limits.
 pub type Holder = Arc<Actor>;
@@ -108,12 +108,12 @@ pub(crate) struct ServerBudgets {
 impl Default for ServerBudgets {
     fn default() -> Self {
         Self {
-            handshakes: Room::new(HANDSHAKES),
-            connections: Room::new(CONNECTIONS),
-            tcp_connections: Room::new(TCP_CONNECTIONS),
-            calls: Room::new(CALLS),
-            headers: Room::new(REQUEST_HEADER_BYTES),
-            answers: Room::new(RESPONSE_BYTES),
+            handshakes: Room::new(HANDSHAKE_LIMITS),
+            connections: Room::new(CONNECTION_LIMITS),
+            tcp_connections: Room::new(TCP_CONNECTION_LIMITS),
+            calls: Room::new(CONCURRENT_CALL_LIMITS),
+            headers: Room::new(REQUEST_HEADER_BYTE_LIMITS),
+            answers: Room::new(UNREAD_RESPONSE_BYTE_LIMITS),
             rates: Arc::default(),
         }
     }
@@ -129,7 +129,7 @@ pub(crate) struct PrincipalBudget {
 
 impl ServerBudgets {
     /// Returns the name, current usage and capacity of each budget.
-    pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 4] {
+    pub(crate) fn usage_by_resource(&self) -> [(&'static str, u64, u64); 4] {
         let usage = |name, room: &Room<Holder>| {
             let (taken, capacity) = room.filled();
             (name, taken, capacity)
@@ -144,7 +144,7 @@ impl ServerBudgets {
     }
 
     /// Returns the number of TCP connections in use, and their limit.
-    pub(crate) fn tcp_connections(&self) -> (u64, u64) {
+    pub(crate) fn tcp_connection_count_and_limit(&self) -> (u64, u64) {
         self.tcp_connections.filled()
     }
 
@@ -171,7 +171,7 @@ impl PrincipalBudget {
             self.budgets
                 .connections
                 .try_take(self.holder.clone(), self.privileged, 1)?;
-        let (own, all) = self.connections();
+        let (own, all) = self.own_and_total_connections();
         Ok((reservation, own, all))
     }
 
@@ -182,33 +182,37 @@ impl PrincipalBudget {
     }
 
     /// Returns this principal's connection count and the total count.
-    pub(crate) fn connections(&self) -> (u64, u64) {
+    pub(crate) fn own_and_total_connections(&self) -> (u64, u64) {
         let standing = self.budgets.connections.standing(&self.holder);
         (standing.own, standing.room.saturating_add(standing.reserve))
     }
 
     /// Reserves one call, or fails with `Busy` if the rate limit or the concurrency limit is reached.
     pub(crate) fn reserve_call(&self) -> Result<Reservation<Holder>, RpcError> {
-        self.charge(1)?;
+        self.charge_rate_limit(1)?;
         let reservation = self
             .budgets
             .calls
             .try_take(self.holder.clone(), self.privileged, 1);
-        reservation.map_err(|refusal| self.busy_error(refusal, "calls in flight", CALLS))
+        reservation
+            .map_err(|refusal| self.busy_error(refusal, "calls in flight", CONCURRENT_CALL_LIMITS))
     }
 
-    /// Charges a batch of `items` items to the rate limit, at one token per `ITEMS_PER_CALL` items.
+    /// Charges a batch of `items` items to the rate limit, at one token per `BATCH_ITEMS_PER_RATE_TOKEN` items.
     /// `reserve_call` has already charged the first token.
     pub(crate) fn charge_items(&self, items: usize) -> Result<(), RpcError> {
         // Charge for at most `MAX_METADATA_ITEMS` items, because a larger batch is rejected before
         // any item runs.
-        match items.min(MAX_METADATA_ITEMS).div_ceil(ITEMS_PER_CALL) {
+        match items
+            .min(MAX_METADATA_ITEMS)
+            .div_ceil(BATCH_ITEMS_PER_RATE_TOKEN)
+        {
             0 | 1 => Ok(()),
-            calls => self.charge(calls - 1),
+            calls => self.charge_rate_limit(calls - 1),
         }
     }
 
-    fn charge(&self, calls: usize) -> Result<(), RpcError> {
+    fn charge_rate_limit(&self, calls: usize) -> Result<(), RpcError> {
         let rate = if self.privileged {
             NODE_RATE
         } else {
@@ -239,10 +243,14 @@ impl PrincipalBudget {
     }
 
     pub(crate) fn header_limit_error(&self, refusal: Refusal) -> RpcError {
-        self.busy_error(refusal, "request bytes in flight", REQUEST_HEADER_BYTES)
+        self.busy_error(
+            refusal,
+            "request bytes in flight",
+            REQUEST_HEADER_BYTE_LIMITS,
+        )
     }
 
-    pub(crate) fn answers(&self) -> Answers {
+    pub(crate) fn response_budget(&self) -> Answers {
         Answers {
             budget: self.clone(),
         }
@@ -275,7 +283,7 @@ pub struct Answers {
 
 impl Answers {
     /// Reserves memory for a response that is already built. Fails instead of waiting.
-    pub(crate) fn take(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
+    pub(crate) fn try_reserve_bytes(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
         let PrincipalBudget {
             holder,
             privileged,
@@ -307,8 +315,11 @@ impl Answers {
     }
 
     fn unread_limit_error(&self, refusal: Refusal) -> RpcError {
-        self.budget
-            .busy_error(refusal, "unread response bytes", RESPONSE_BYTES)
+        self.budget.busy_error(
+            refusal,
+            "unread response bytes",
+            UNREAD_RESPONSE_BYTE_LIMITS,
+        )
     }
 }
 
@@ -328,11 +339,11 @@ mod tests {
     #[test]
     fn budgets_leave_capacity_for_other_principals() {
         for bounds in [
-            HANDSHAKES,
-            CONNECTIONS,
-            CALLS,
-            REQUEST_HEADER_BYTES,
-            RESPONSE_BYTES,
+            HANDSHAKE_LIMITS,
+            CONNECTION_LIMITS,
+            CONCURRENT_CALL_LIMITS,
+            REQUEST_HEADER_BYTE_LIMITS,
+            UNREAD_RESPONSE_BYTE_LIMITS,
         ] {
             let Bounds {
                 room,
@@ -351,7 +362,12 @@ mod tests {
             );
         }
 
-        for bounds in [CONNECTIONS, CALLS, REQUEST_HEADER_BYTES, RESPONSE_BYTES] {
+        for bounds in [
+            CONNECTION_LIMITS,
+            CONCURRENT_CALL_LIMITS,
+            REQUEST_HEADER_BYTE_LIMITS,
+            UNREAD_RESPONSE_BYTE_LIMITS,
+        ] {
             assert!(bounds.reserve > 0, "{bounds:?}");
         }
     }

@@ -15,7 +15,7 @@ use wmall_proto::ids::{ClusterId, parse_hex};
 use wmall_proto::{NodeName, Role};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use crate::certificate::{CA_FILE, CERT_FILE, CLOCK_SKEW, KEY_FILE, PREVIOUS_CERT_FILE};
+use crate::certificate::{CA_FILE, CERT_FILE, KEY_FILE, MAX_CLOCK_SKEW, PREVIOUS_CERT_FILE};
 use crate::clock::now_ms;
 use crate::error::{IdentityError, TlsError};
 use crate::provider::provider;
@@ -113,9 +113,10 @@ impl Peer {
 
         // The time of issue is normally `notBefore` plus the tolerated clock skew. If the serial
         // number gives a later time, the two came from different clocks. Use the earlier time.
-        let issued = self
-            .issued_ms
-            .min(self.begins_ms.saturating_add(CLOCK_SKEW.as_millis() as u64));
+        let issued = self.issued_ms.min(
+            self.begins_ms
+                .saturating_add(MAX_CLOCK_SKEW.as_millis() as u64),
+        );
         let life = self.expires_ms.saturating_sub(issued);
         Duration::from_millis((issued + life / 3 * 2).saturating_sub(now_ms))
     }
@@ -173,11 +174,11 @@ impl Identity {
     /// Reads `ca.pem`, `cert.pem` and `key.pem` from a directory. If the certificate is not currently valid
     /// but the previous one is, uses the previous one.
     pub fn load(directory: &Path) -> Result<Self, IdentityError> {
-        Self::load_at(directory, now_ms())
+        Self::load_at_time(directory, now_ms())
     }
 
     /// Like `load`, with `now_ms` as the current time.
-    pub(crate) fn load_at(directory: &Path, now_ms: u64) -> Result<Self, IdentityError> {
+    pub(crate) fn load_at_time(directory: &Path, now_ms: u64) -> Result<Self, IdentityError> {
         let newest = Self::load_with_certificate(directory, CERT_FILE)?;
         if newest.peer.is_valid(now_ms) {
             return Ok(newest);

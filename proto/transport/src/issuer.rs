@@ -16,7 +16,7 @@ use wmall_proto::join::IssuedCertificate;
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
 use crate::certificate::{
-    CA_FILE, CERT_FILE, CLOCK_SKEW, KEY_FILE, PREVIOUS_CERT_FILE, cluster_of,
+    CA_FILE, CERT_FILE, KEY_FILE, MAX_CLOCK_SKEW, PREVIOUS_CERT_FILE, cluster_id_from_ca_pem,
 };
 use crate::error::{AuthorityError, IdentityError};
 use crate::files::{remove_if_exists, write_private};
@@ -64,8 +64,8 @@ impl Issuer {
         let pem = text(ISSUER_FILE)?;
         let key_pem = text(ISSUER_KEY_FILE)?;
 
-        let cluster =
-            cluster_of(&ca).ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
+        let cluster = cluster_id_from_ca_pem(&ca)
+            .ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
         let ca = CertificateDer::from_pem_slice(ca.as_bytes())
             .map_err(|_| malformed(CA_FILE, "certificate"))?;
         let certificate = CertificateDer::from_pem_slice(pem.as_bytes())
@@ -102,19 +102,19 @@ impl Issuer {
     /// Issues a certificate for a signing request (PKCS #10, DER). Only the request's public key is used; its
     /// signature proves possession of the private key.
     pub fn answer(&self, csr: &[u8], subject: &Subject) -> Result<IssuedCertificate, RpcError> {
-        self.answer_at(csr, subject, SystemTime::now())
+        self.issue_for_request_at(csr, subject, SystemTime::now())
     }
 
     /// Like `answer`, with `now` as the current time.
-    pub(crate) fn answer_at(
+    pub(crate) fn issue_for_request_at(
         &self,
         csr: &[u8],
         subject: &Subject,
         now: SystemTime,
     ) -> Result<IssuedCertificate, RpcError> {
-        let request = read_request(csr)?;
+        let request = parse_signing_request(csr)?;
         let certificate = self
-            .sign(subject, &request.public_key, now)
+            .sign_certificate(subject, &request.public_key, now)
             .map_err(RpcError::internal)?;
         Ok(IssuedCertificate {
             certificate: certificate.to_vec(),
@@ -149,7 +149,7 @@ impl Issuer {
         now: SystemTime,
     ) -> Result<(), AuthorityError> {
         let key = KeyPair::generate()?;
-        let certificate = self.sign(subject, &key, now)?;
+        let certificate = self.sign_certificate(subject, &key, now)?;
 
         remove_if_exists(&directory.join(PREVIOUS_CERT_FILE))?;
         write_private(&directory.join(KEY_FILE), key.serialize_pem().as_bytes())?;
@@ -161,7 +161,7 @@ impl Issuer {
         write_private(&directory.join(CA_FILE), pem(&self.ca).as_bytes())
     }
 
-    fn sign(
+    fn sign_certificate(
         &self,
         subject: &Subject,
         key: &impl PublicKeyData,
@@ -189,8 +189,8 @@ impl Issuer {
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
 
-        params.serial_number = Some(serial(*map_version, now));
-        params.not_before = (now - CLOCK_SKEW).into();
+        params.serial_number = Some(new_serial_number(*map_version, now));
+        params.not_before = (now - MAX_CLOCK_SKEW).into();
         params.not_after = (now + (*lifetime).min(Duration::from_millis(LONGEST_LIFE_MS))).into();
         Ok(params.signed_by(key, &self.issuer)?.der().clone())
     }
@@ -198,7 +198,7 @@ impl Issuer {
 
 /// Builds a big-endian serial number from the cluster map version (8 bytes), the time of issue in
 /// milliseconds (6 bytes) and 6 random bytes. These 20 bytes are the maximum in RFC 5280, section 4.1.2.2.
-fn serial(map_version: u64, issued: SystemTime) -> SerialNumber {
+fn new_serial_number(map_version: u64, issued: SystemTime) -> SerialNumber {
     let issued_ms = issued
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()
@@ -219,12 +219,12 @@ fn serial(map_version: u64, issued: SystemTime) -> SerialNumber {
 
 /// Returns the public key (SubjectPublicKeyInfo, DER) in a certificate signing request.
 pub fn requested_key(csr: &[u8]) -> Result<Vec<u8>, RpcError> {
-    let request = read_request(csr)?;
+    let request = parse_signing_request(csr)?;
     Ok(request.public_key.subject_public_key_info())
 }
 
 /// Parses a certificate signing request and verifies its signature.
-fn read_request(csr: &[u8]) -> Result<CertificateSigningRequestParams, RpcError> {
+fn parse_signing_request(csr: &[u8]) -> Result<CertificateSigningRequestParams, RpcError> {
     let bad = |e: rcgen::Error| {
         RpcError::new(
             ErrorCode::BadRequest,

@@ -108,9 +108,9 @@ impl JoinServer {
 }
 
 fn server_config(identity: &Identity) -> Result<ServerConfig, TlsError> {
-    let mut config = ServerConfig::with_crypto(tls::join_server(identity)?);
+    let mut config = ServerConfig::with_crypto(tls::join_server_config(identity)?);
     config
-        .transport_config(transport())
+        .transport_config(join_transport_config())
         .migration(false)
         .max_incoming(MAX_CONNECTIONS)
         .incoming_buffer_size(MAX_JOIN_MESSAGE as u64)
@@ -152,7 +152,7 @@ async fn serve_connection<H: JoinHandler>(
     Ok(())
 }
 
-fn transport() -> Arc<TransportConfig> {
+fn join_transport_config() -> Arc<TransportConfig> {
     let window = VarInt::from_u32(MAX_JOIN_MESSAGE as u32);
     let mut config = TransportConfig::default();
     config
@@ -278,8 +278,8 @@ async fn request_certificate(
 ) -> Result<IssuedCertificate, JoinError> {
     let sockets =
         Sockets::bind(SocketAddr::from(([0, 0, 0, 0], 0)), None).map_err(JoinError::Socket)?;
-    let mut config = ClientConfig::new(tls::join_client(token.ca)?);
-    config.transport_config(transport());
+    let mut config = ClientConfig::new(tls::join_client_config(token.ca)?);
+    config.transport_config(join_transport_config());
     let client = JoinClient {
         sockets,
         resolver: Resolver::default(),
@@ -307,8 +307,10 @@ async fn request_certificate(
             }
         }
 
-        if round_errors.is_final(token.metadata.len()) || round_errors.leader_refused() {
-            return Err(round_errors.error().into());
+        if round_errors.all_rejected_permanently(token.metadata.len())
+            || round_errors.leader_refused()
+        {
+            return Err(round_errors.merged_error().into());
         }
 
         all_errors.merge(round_errors);
@@ -320,7 +322,7 @@ async fn request_certificate(
 
 /// Builds the error to return when `JOIN_TIMEOUT` expires.
 fn join_timeout_error(errors: &MemberErrors) -> RpcError {
-    let error = errors.error();
+    let error = errors.merged_error();
     if !error.code.is_transient() {
         return error;
     }

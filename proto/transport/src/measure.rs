@@ -7,7 +7,7 @@ use wmall_proto::network::Path;
 
 /// Round-trip times that differ by no more than this count as equal, because busy machines add that
 /// much noise.
-pub(crate) const ROUND_TRIP_NOISE: Duration = Duration::from_millis(5);
+pub(crate) const ROUND_TRIP_TOLERANCE: Duration = Duration::from_millis(5);
 
 /// Returns the shortest round trip of a connection, or zero on loopback.
 pub(crate) fn min_round_trip(connection: &Connection) -> Duration {
@@ -25,7 +25,7 @@ pub(crate) fn min_round_trip(connection: &Connection) -> Duration {
 /// Returns the extra time that a timeout should allow for retransmitting lost packets on this
 /// connection: five round trips. Returns zero for a peer in the same site.
 pub(crate) fn retransmission_allowance(connection: &Connection) -> Duration {
-    if min_round_trip(connection) < ROUND_TRIP_NOISE {
+    if min_round_trip(connection) < ROUND_TRIP_TOLERANCE {
         Duration::ZERO
     } else {
         5 * connection.rtt()

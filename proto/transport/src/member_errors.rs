@@ -71,12 +71,12 @@ impl MemberErrors {
     }
 
     /// Returns whether a member may have executed the request, or may still do so.
-    pub(crate) fn is_uncertain(&self) -> bool {
+    pub(crate) fn may_have_executed(&self) -> bool {
         self.uncertain
     }
 
     /// Returns the number of members that were tried.
-    pub(crate) fn count(&self) -> usize {
+    pub(crate) fn tried_member_count(&self) -> usize {
         self.errors.len()
     }
 
@@ -105,7 +105,7 @@ impl MemberErrors {
 
     /// Returns whether retrying is pointless, because every metadata node has returned a
     /// non-transient error. `members` is the number of metadata nodes.
-    pub(crate) fn is_final(&self, members: usize) -> bool {
+    pub(crate) fn all_rejected_permanently(&self, members: usize) -> bool {
         self.errors.len() == members && self.errors.iter().all(|w| !w.error.code.is_transient())
     }
 
@@ -118,7 +118,7 @@ impl MemberErrors {
 
     /// Returns the merged error. It has the code and hint of the highest-priority error (the later one on a
     /// tie), and lists every member's reason.
-    pub(crate) fn error(&self) -> RpcError {
+    pub(crate) fn merged_error(&self) -> RpcError {
         match self.errors.iter().max_by_key(|w| self.priority(w)) {
             None => RpcError::new(ErrorCode::Unreachable, "no metadata node is responding"),
             Some(only) if self.errors.len() == 1 => only.error.clone(),
@@ -132,7 +132,7 @@ impl MemberErrors {
     /// Returns the merged error for a caller whose deadline has passed. A transient error is restated as the
     /// cluster's condition: no quorum, or unreachable.
     pub(crate) fn deadline_error(&self) -> RpcError {
-        let error = self.error();
+        let error = self.merged_error();
         let with_reasons = |state: &str| match self.errors.is_empty() {
             true => state.to_string(),
             false => format!("{state}; {}", self.format_reasons()),
@@ -231,42 +231,42 @@ mod tests {
         // All members reject the request.
         let all = "metadata-1, metadata-2, metadata-3: not valid yet";
         assert_eq!(
-            member_errors(&[DENIED; 3]).error(),
+            member_errors(&[DENIED; 3]).merged_error(),
             error(E::Denied, all, "the clocks")
         );
 
         // An error that a member returned outranks a missing response, in any position.
         let first = "metadata-1: not valid yet; metadata-2, metadata-3: no answer within 1.5 s";
         assert_eq!(
-            member_errors(&[DENIED, UNREACHABLE, UNREACHABLE]).error(),
+            member_errors(&[DENIED, UNREACHABLE, UNREACHABLE]).merged_error(),
             error(E::Denied, first, "the clocks")
         );
 
         let last = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time; \
                     metadata-3: not valid yet";
         assert_eq!(
-            member_errors(&[UNREACHABLE, TIMED_OUT, DENIED]).error(),
+            member_errors(&[UNREACHABLE, TIMED_OUT, DENIED]).merged_error(),
             error(E::Denied, last, "the clocks")
         );
 
         // One member's rejection does not hide that the others have no leader.
         let leaderless = "metadata-1: not valid yet; metadata-2: does not lead; metadata-3: no answer within 1.5 s";
         assert_eq!(
-            member_errors(&[DENIED, NO_LEADER, UNREACHABLE]).error(),
+            member_errors(&[DENIED, NO_LEADER, UNREACHABLE]).merged_error(),
             error(E::NotLeader, leaderless, "")
         );
 
         // The leader's error has the highest priority.
         let leads = "metadata-1: not valid yet; metadata-2, metadata-3: does not lead";
         assert_eq!(
-            member_errors(&[DENIED, REDIRECT, REDIRECT]).error(),
+            member_errors(&[DENIED, REDIRECT, REDIRECT]).merged_error(),
             error(E::Denied, leads, "the clocks")
         );
 
         // On a tie, the later error wins.
         let late = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time";
         assert_eq!(
-            member_errors(&[UNREACHABLE, TIMED_OUT]).error(),
+            member_errors(&[UNREACHABLE, TIMED_OUT]).merged_error(),
             error(E::Timeout, late, "")
         );
     }
@@ -274,11 +274,11 @@ mod tests {
     #[test]
     fn single_error_is_unchanged_and_none_means_unreachable() {
         assert_eq!(
-            member_errors(&[DENIED]).error(),
+            member_errors(&[DENIED]).merged_error(),
             error(ErrorCode::Denied, "not valid yet", "the clocks")
         );
         assert_eq!(
-            MemberErrors::default().error(),
+            MemberErrors::default().merged_error(),
             error(ErrorCode::Unreachable, "no metadata node is responding", "")
         );
     }
@@ -326,11 +326,11 @@ mod tests {
 
     #[test]
     fn error_is_final_only_when_all_members_reject() {
-        assert!(member_errors(&[DENIED; 3]).is_final(3));
-        assert!(!member_errors(&[DENIED; 2]).is_final(3));
+        assert!(member_errors(&[DENIED; 3]).all_rejected_permanently(3));
+        assert!(!member_errors(&[DENIED; 2]).all_rejected_permanently(3));
         for other in [UNREACHABLE, TIMED_OUT, REDIRECT, NO_LEADER] {
             assert!(
-                !member_errors(&[DENIED, DENIED, other]).is_final(3),
+                !member_errors(&[DENIED, DENIED, other]).all_rejected_permanently(3),
                 "{other:?}"
             );
         }
@@ -347,18 +347,18 @@ mod tests {
 
         let expected = "metadata-1, metadata-2: not valid yet; metadata-3: did not answer in time";
         assert_eq!(
-            errors.error(),
+            errors.merged_error(),
             error(ErrorCode::Denied, expected, "the clocks")
         );
-        assert_eq!(errors.count(), 3);
+        assert_eq!(errors.tried_member_count(), 3);
         assert_eq!(errors.code_of(&name(2)), Some(ErrorCode::Timeout));
         assert_eq!(errors.code_of(&name(3)), None);
     }
 
     #[test]
     fn later_errors_do_not_clear_uncertainty() {
-        assert!(!member_errors(&[REDIRECT, DENIED, NO_LEADER]).is_uncertain());
-        assert!(member_errors(&[REDIRECT, TIMED_OUT]).is_uncertain());
+        assert!(!member_errors(&[REDIRECT, DENIED, NO_LEADER]).may_have_executed());
+        assert!(member_errors(&[REDIRECT, TIMED_OUT]).may_have_executed());
 
         for words in [[TIMED_OUT, REDIRECT], [REDIRECT, TIMED_OUT]] {
             let mut single_member = MemberErrors::default();
@@ -368,11 +368,11 @@ mod tests {
             words
                 .into_iter()
                 .for_each(|response| record(&mut single_member, response));
-            assert!(single_member.is_uncertain(), "{words:?}");
+            assert!(single_member.may_have_executed(), "{words:?}");
 
             let mut both = member_errors(&[REDIRECT]);
             both.merge(single_member);
-            assert!(both.is_uncertain(), "{words:?}");
+            assert!(both.may_have_executed(), "{words:?}");
         }
     }
 }

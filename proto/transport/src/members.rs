@@ -26,19 +26,19 @@ use crate::target::Target;
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 /// One sixteenth of the remaining time is kept for the members not yet tried, in case the current one hangs.
 const RESERVED_TIME_DIVISOR: u32 = 16;
-/// Initial pause between rounds. It doubles up to `LONGEST_PAUSE`.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_millis(800);
+/// Initial pause between rounds. It doubles up to `MAX_RETRY_PAUSE`.
+const INITIAL_RETRY_PAUSE: Duration = Duration::from_millis(50);
+const MAX_RETRY_PAUSE: Duration = Duration::from_millis(800);
 /// Interval at which a caller retries a direct call to the nearest member, if it has been using a
 /// distant member or a forwarding follower.
 const REROUTE_INTERVAL: Duration = Duration::from_secs(10);
 /// Longer interval that is used instead of `REROUTE_INTERVAL` after a direct call to a metadata
 /// node has failed with `Timeout` or `NoQuorum`. A deposed leader keeps calls waiting in this way.
-const REROUTE_AFTER_DELAY: Duration = Duration::from_secs(120);
+const REROUTE_INTERVAL_AFTER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How calls reach the leader.
 #[derive(Default)]
-struct Routing {
+struct LeaderRouting {
     /// The follower that forwards calls to the leader, if any.
     forwarder: Option<NodeName>,
     /// When to try the nearest member again.
@@ -72,7 +72,7 @@ pub struct Members {
     known: RwLock<Arc<KnownMembers>>,
     /// The last known leader, or the follower that forwards to it.
     leader: Mutex<Option<NodeName>>,
-    routing: Mutex<Routing>,
+    routing: Mutex<LeaderRouting>,
     /// Round-robin counter for calls that any member can serve.
     round_robin: AtomicUsize,
 }
@@ -98,7 +98,7 @@ enum RoundError {
 impl Members {
     /// Creates a client that sends calls from `endpoint`. `members` must not be empty.
     pub fn new(endpoint: Endpoint, members: &[MetadataAddress]) -> Self {
-        let seeds = targets(members);
+        let seeds = metadata_targets(members);
         // The configured address may still work if the one in the cluster map is wrong.
         endpoint.also_at(&seeds);
 
@@ -115,16 +115,16 @@ impl Members {
         }
     }
 
-    fn routing(&self) -> MutexGuard<'_, Routing> {
+    fn lock_routing(&self) -> MutexGuard<'_, LeaderRouting> {
         self.routing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn leader(&self) -> MutexGuard<'_, Option<NodeName>> {
+    fn lock_last_known_leader(&self) -> MutexGuard<'_, Option<NodeName>> {
         self.leader.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn route_at(&self, member: &Target) -> Route {
-        if self.routing().forwarder.as_ref() == Some(&member.node) {
+    fn route_for_member(&self, member: &Target) -> Route {
+        if self.lock_routing().forwarder.as_ref() == Some(&member.node) {
             Route::ToLeader
         } else {
             Route::Direct
@@ -140,7 +140,7 @@ impl Members {
         timeout: Duration,
     ) -> Result<Reply, RpcError> {
         let forwarding_time = match route {
-            Route::ToLeader => self.endpoint.allowance(&self.known().targets),
+            Route::ToLeader => self.endpoint.allowance(&self.known_members().targets),
             Route::Direct => Duration::ZERO,
         };
 
@@ -174,17 +174,22 @@ impl Members {
         request: &Request,
         deadline: Instant,
     ) -> usize {
-        let last = index_or_first(members, self.leader().as_ref());
+        let last = member_index_or_zero(members, self.lock_last_known_leader().as_ref());
 
         // Do not switch to the nearest metadata node for `GetTopology`. If that node is cut off
         // from the leader, it would return an outdated cluster map instead of an error.
         let is_due = |at: Instant| Instant::now() >= at && request.kind() != CallKind::GetTopology;
-        if self.routing().expires.is_none_or(is_due) {
-            *self.routing() = Routing {
+        if self.lock_routing().expires.is_none_or(is_due) {
+            *self.lock_routing() = LeaderRouting {
                 forwarder: None,
                 expires: Some(Instant::now() + REROUTE_INTERVAL),
             };
-        } else if self.endpoint.pool.distance(&members[last]).is_some() {
+        } else if self
+            .endpoint
+            .pool
+            .min_round_trip_to(&members[last])
+            .is_some()
+        {
             return last;
         }
 
@@ -196,7 +201,7 @@ impl Members {
         .await[0]
     }
 
-    fn known(&self) -> Arc<KnownMembers> {
+    fn known_members(&self) -> Arc<KnownMembers> {
         self.known
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -205,13 +210,13 @@ impl Members {
 
     /// Returns the known members, followed by any fallback seeds.
     pub fn targets(&self) -> Vec<Target> {
-        self.known().targets.clone()
+        self.known_members().targets.clone()
     }
 
     /// Replaces the known members with those from the cluster map. Ignores an empty list.
     pub fn learn(&self, members: &[MetadataAddress]) {
-        let members = targets(members);
-        if members.is_empty() || members == self.known().targets {
+        let members = metadata_targets(members);
+        if members.is_empty() || members == self.known_members().targets {
             return;
         }
 
@@ -243,7 +248,7 @@ impl Members {
     }
 
     /// Adds a member or updates its address, keeping the order of the others.
-    fn learn_one(&self, member: &MetadataAddress) {
+    fn add_or_update_member(&self, member: &MetadataAddress) {
         let target = Target::metadata(&member.name, &member.address);
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         if known.targets.contains(&target) {
@@ -264,7 +269,7 @@ impl Members {
     fn add_fallback_seeds(&self, errors: &MemberErrors) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         // If all members rejected the call, trying more nodes would not help.
-        if errors.is_final(known.targets.len()) {
+        if errors.all_rejected_permanently(known.targets.len()) {
             return;
         }
 
@@ -284,10 +289,13 @@ impl Members {
     /// Like `call`, for a response that has a body. `timeout` covers all members together, up to the response
     /// header.
     pub async fn open(&self, request: &Request, timeout: Duration) -> Result<Reply, RpcError> {
-        match self.run_round(request, Instant::now() + timeout).await {
+        match self
+            .try_members_for_leader(request, Instant::now() + timeout)
+            .await
+        {
             Ok(reply) => Ok(reply),
             Err(RoundError::Verdict(error, _)) => Err(error),
-            Err(RoundError::Each(errors)) => Err(errors.error()),
+            Err(RoundError::Each(errors)) => Err(errors.merged_error()),
         }
     }
 
@@ -297,21 +305,22 @@ impl Members {
         request: &Request,
         timeout: Duration,
     ) -> Result<Response, RpcError> {
-        let known = self.known();
-        let at = index_or_first(&known.targets, self.leader().as_ref());
+        let known = self.known_members();
+        let at = member_index_or_zero(&known.targets, self.lock_last_known_leader().as_ref());
         let member = &known.targets[at];
 
         let answer = self
-            .call_member(self.route_at(member), member, request, timeout)
+            .call_member(self.route_for_member(member), member, request, timeout)
             .await
             .map(|reply| reply.response);
-        answer.inspect_err(|error| self.skip_if_timed_out(error, at, &known.targets))
+        answer.inspect_err(|error| self.rotate_leader_after_timeout(error, at, &known.targets))
     }
 
     /// After a timeout at the presumed leader, makes the next call start with a different member.
-    fn skip_if_timed_out(&self, error: &RpcError, at: usize, members: &[Target]) {
-        let mut leader = self.leader();
-        if error.code == ErrorCode::Timeout && index_or_first(members, leader.as_ref()) == at {
+    fn rotate_leader_after_timeout(&self, error: &RpcError, at: usize, members: &[Target]) {
+        let mut leader = self.lock_last_known_leader();
+        if error.code == ErrorCode::Timeout && member_index_or_zero(members, leader.as_ref()) == at
+        {
             *leader = Some(members[(at + 1) % members.len()].node.clone());
         }
     }
@@ -324,7 +333,7 @@ impl Members {
         timeout: Duration,
     ) -> Result<Reply, RpcError> {
         let missing = || RpcError::not_found(format!("metadata node {name} among the members"));
-        let members = self.known();
+        let members = self.known_members();
         let member = members
             .targets
             .iter()
@@ -337,7 +346,7 @@ impl Members {
     /// Sends a request to every member and returns all successful responses. Fails only if no member
     /// succeeds; otherwise the failures are logged.
     pub async fn call_each(&self, request: &Request) -> Result<Vec<Response>, RpcError> {
-        let known = self.known();
+        let known = self.known_members();
         let members = &known.targets[..known.member_count];
 
         let mut answers = Vec::with_capacity(members.len());
@@ -350,9 +359,9 @@ impl Members {
         }
 
         if answers.is_empty() {
-            return Err(errors.error());
+            return Err(errors.merged_error());
         }
-        if errors.count() > 0 {
+        if errors.tried_member_count() > 0 {
             tracing::warn!(
                 name: "some_metadata_nodes_have_no_answer",
                 error = %errors.format_reasons(),
@@ -381,28 +390,31 @@ impl Members {
         request: &Request,
         deadline: Instant,
     ) -> Result<Response, Refused> {
-        let mut pause = FIRST_PAUSE;
+        let mut pause = INITIAL_RETRY_PAUSE;
         let mut all_errors = MemberErrors::default();
 
         loop {
             match self
-                .run_round(request, deadline.min(Instant::now() + CALL_TIMEOUT))
+                .try_members_for_leader(request, deadline.min(Instant::now() + CALL_TIMEOUT))
                 .await
             {
                 Ok(reply) => return Ok(reply.response),
                 Err(RoundError::Verdict(error, round_errors)) => {
-                    let may_have_effect = all_errors.is_uncertain() || round_errors.is_uncertain();
+                    let may_have_effect =
+                        all_errors.may_have_executed() || round_errors.may_have_executed();
                     return Err(Refused {
                         error,
                         may_have_effect,
                     });
                 }
                 Err(RoundError::Each(round_errors))
-                    if round_errors.is_final(self.known().targets.len()) =>
+                    if round_errors
+                        .all_rejected_permanently(self.known_members().targets.len()) =>
                 {
-                    let may_have_effect = all_errors.is_uncertain() || round_errors.is_uncertain();
+                    let may_have_effect =
+                        all_errors.may_have_executed() || round_errors.may_have_executed();
                     return Err(Refused {
-                        error: round_errors.error(),
+                        error: round_errors.merged_error(),
                         may_have_effect,
                     });
                 }
@@ -416,7 +428,7 @@ impl Members {
                 });
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            pause = (pause * 2).min(MAX_RETRY_PAUSE);
         }
     }
 
@@ -427,7 +439,7 @@ impl Members {
         request: &Request,
         timeout: Duration,
     ) -> Result<Response, RpcError> {
-        self.call_in_turn(request, timeout, ErrorCode::is_own_view)
+        self.try_members_nearest_first(request, timeout, ErrorCode::is_own_view)
             .await
     }
 
@@ -438,18 +450,19 @@ impl Members {
         request: &Request,
         timeout: Duration,
     ) -> Result<Response, RpcError> {
-        self.call_in_turn(request, timeout, |_| true).await
+        self.try_members_nearest_first(request, timeout, |_| true)
+            .await
     }
 
     /// Tries the members, nearest first, and then the fallback seeds. Stops at a response, or at an
     /// error for which `should_try_next` returns false.
-    async fn call_in_turn(
+    async fn try_members_nearest_first(
         &self,
         request: &Request,
         timeout: Duration,
         should_try_next: fn(ErrorCode) -> bool,
     ) -> Result<Response, RpcError> {
-        let known = self.known();
+        let known = self.known_members();
         let (members, seeds) = known.targets.split_at(known.member_count);
         let first = self.round_robin.fetch_add(1, Ordering::Relaxed) % members.len();
         let deadline = Instant::now() + timeout;
@@ -476,13 +489,17 @@ impl Members {
         }
 
         self.add_fallback_seeds(&errors);
-        Err(errors.error())
+        Err(errors.merged_error())
     }
 
     /// Makes one pass over the members to reach the leader, following leader hints. Remembers the
     /// member that serves the call.
-    async fn run_round(&self, request: &Request, deadline: Instant) -> Result<Reply, RoundError> {
-        let mut members = self.known().targets.clone();
+    async fn try_members_for_leader(
+        &self,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Reply, RoundError> {
+        let mut members = self.known_members().targets.clone();
         let mut errors = MemberErrors::default();
         let mut has_retried_hint = false;
         let mut next = Some(self.choose_first_member(&members, request, deadline).await);
@@ -493,7 +510,7 @@ impl Members {
         while let Some(at) = next {
             let timeout = member_timeout(
                 time_left(deadline),
-                members.len().saturating_sub(errors.count()),
+                members.len().saturating_sub(errors.tried_member_count()),
             );
             if timeout.is_zero() {
                 break;
@@ -503,13 +520,13 @@ impl Members {
             let route = if forwarder == Some(at) {
                 Route::ToLeader
             } else {
-                self.route_at(&member)
+                self.route_for_member(&member)
             };
             let answer = self.call_member(route, &member, request, timeout).await;
             if !answer.as_ref().is_err_and(|error| error.code.is_own_view()) {
-                *self.leader() = Some(member.node.clone());
+                *self.lock_last_known_leader() = Some(member.node.clone());
                 if forwarder == Some(at) {
-                    self.routing().forwarder = Some(member.node.clone());
+                    self.lock_routing().forwarder = Some(member.node.clone());
                 }
             }
 
@@ -521,15 +538,15 @@ impl Members {
                 Err(error) => error,
             };
 
-            self.skip_if_timed_out(&error, at, &members);
+            self.rotate_leader_after_timeout(&error, at, &members);
             if route == Route::ToLeader {
                 errors.set_forwarder(&member.node);
             } else if matches!(error.code, ErrorCode::Timeout | ErrorCode::NoQuorum) {
-                self.routing().expires = Some(Instant::now() + REROUTE_AFTER_DELAY);
+                self.lock_routing().expires = Some(Instant::now() + REROUTE_INTERVAL_AFTER_TIMEOUT);
             }
             if let Some(leader) = error.leader() {
-                self.learn_one(&leader);
-                members = self.known().targets.clone();
+                self.add_or_update_member(&leader);
+                members = self.known_members().targets.clone();
             }
 
             // Stop if the leader is busy, because no other member can serve the call. A member counts as the
@@ -581,7 +598,7 @@ impl Members {
                     // dead. Retrying is quicker than waiting for it.
                     nearest.filter(|&to| {
                         members[to].address.is_loopback()
-                            || self.endpoint.pool.distance(&members[to]).is_some()
+                            || self.endpoint.pool.min_round_trip_to(&members[to]).is_some()
                             || !lacks_leader(at)
                     })
                 }
@@ -593,14 +610,14 @@ impl Members {
     }
 }
 
-fn targets(members: &[MetadataAddress]) -> Vec<Target> {
+fn metadata_targets(members: &[MetadataAddress]) -> Vec<Target> {
     members
         .iter()
         .map(|m| Target::metadata(&m.name, &m.address))
         .collect()
 }
 
-fn index_or_first(members: &[Target], name: Option<&NodeName>) -> usize {
+fn member_index_or_zero(members: &[Target], name: Option<&NodeName>) -> usize {
     members
         .iter()
         .position(|member| Some(&member.node) == name)

@@ -108,7 +108,7 @@ impl Endpoint {
 
         let opening = pin!(async {
             let connection = self.pool.get(target).await?;
-            if let Some(streams) = self.tcp.open(target, &connection, request) {
+            if let Some(streams) = self.tcp.try_start_call(target, &connection, request) {
                 return Ok((connection, streams));
             }
 
@@ -281,7 +281,7 @@ async fn read_part(
     target: &Target,
 ) -> Result<Bytes, RpcError> {
     receive
-        .read_more(max_bytes)
+        .read_or_fail_at_end(max_bytes)
         .await
         .map_err(|e| stream_error(target, &e))
 }

@@ -9,12 +9,12 @@ use wmall_proto::rpc::MetadataRequest;
 use wmall_proto::{Address, ErrorCode, NodeName, Role};
 
 use crate::endpoint::Endpoint;
-use crate::measure::{ROUND_TRIP_NOISE, path_of, retransmission_allowance};
+use crate::measure::{ROUND_TRIP_TOLERANCE, path_of, retransmission_allowance};
 use crate::target::Target;
-use crate::tls::{DATA_PATH_VERSION, negotiated_version};
+use crate::tls::{TCP_AND_SHARDS_PROTOCOL_VERSION, negotiated_version};
 
 /// How long a caller waits for any of several nodes to connect.
-const SURVEY_TIMEOUT: Duration = Duration::from_millis(1500);
+const FIND_NEAREST_TIMEOUT: Duration = Duration::from_millis(1500);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Converts round-trip times to sort keys. Times close to the shortest all become zero, so that
@@ -27,7 +27,7 @@ fn distance_sort_keys(distances: &[Option<Duration>]) -> Vec<Duration> {
         .copied()
         .unwrap_or_default();
     let rank = |distance| {
-        if distance <= nearest + nearest / 2 + ROUND_TRIP_NOISE {
+        if distance <= nearest + nearest / 2 + ROUND_TRIP_TOLERANCE {
             Duration::ZERO
         } else {
             distance
@@ -47,10 +47,13 @@ impl Endpoint {
         let targets = Vec::from_iter(items.iter().map(target));
         if targets
             .iter()
-            .any(|target| self.pool.distance(target).is_none())
+            .any(|target| self.pool.min_round_trip_to(target).is_none())
         {
-            let _ =
-                tokio::time::timeout(SURVEY_TIMEOUT, Box::pin(self.survey(targets.clone()))).await;
+            let _ = tokio::time::timeout(
+                FIND_NEAREST_TIMEOUT,
+                Box::pin(self.dial_to_find_nearest(targets.clone())),
+            )
+            .await;
         }
 
         let mut ranked = Vec::from_iter(std::iter::zip(self.remoteness(targets), items));
@@ -60,11 +63,11 @@ impl Endpoint {
 
     /// Dials the targets that are not connected, in parallel. Returns once it is clear which are nearest, or that none
     /// responds.
-    async fn survey(&self, targets: Vec<&Target>) {
+    async fn dial_to_find_nearest(&self, targets: Vec<&Target>) {
         let distances = Vec::from_iter(
             targets
                 .into_iter()
-                .map(|target| (target, self.pool.distance(target))),
+                .map(|target| (target, self.pool.min_round_trip_to(target))),
         );
         let nearest = distances.iter().filter_map(|(_, distance)| *distance).min();
 
@@ -77,7 +80,7 @@ impl Endpoint {
             // Once a dial has taken longer than a round trip to the nearest connected node, its
             // target cannot be nearer.
             let started = self.pool.dial_in_background(target);
-            let cutoff = nearest.map(|nearest| started + nearest + ROUND_TRIP_NOISE);
+            let cutoff = nearest.map(|nearest| started + nearest + ROUND_TRIP_TOLERANCE);
             if cutoff.is_none_or(|cutoff| cutoff > Instant::now()) {
                 deadline = deadline.max(cutoff.unwrap_or(deadline));
                 let pool = self.pool.clone();
@@ -88,7 +91,7 @@ impl Endpoint {
 
         if nearest.is_none() {
             while let Some(Ok(false)) = dials.join_next().await {}
-            deadline = Instant::now() + ROUND_TRIP_NOISE;
+            deadline = Instant::now() + ROUND_TRIP_TOLERANCE;
         }
 
         if !dials.is_empty() {
@@ -102,7 +105,9 @@ impl Endpoint {
     /// Returns a sort key for each target: zero for the nearest ones, and the maximum for those without a connection.
     pub fn remoteness<'a>(&self, targets: impl IntoIterator<Item = &'a Target>) -> Vec<Duration> {
         distance_sort_keys(&Vec::from_iter(
-            targets.into_iter().map(|target| self.pool.distance(target)),
+            targets
+                .into_iter()
+                .map(|target| self.pool.min_round_trip_to(target)),
         ))
     }
 
@@ -112,7 +117,11 @@ impl Endpoint {
             .into_iter()
             .filter(|target| !target.address.is_loopback());
         remote
-            .filter_map(|target| Some(retransmission_allowance(&self.pool.connected(target)?)))
+            .filter_map(|target| {
+                Some(retransmission_allowance(
+                    &self.pool.existing_connection(target)?,
+                ))
+            })
             .max()
             .unwrap_or_default()
     }
@@ -120,15 +129,19 @@ impl Endpoint {
     /// Returns whether all these data nodes are known to accept a gateway's shards, and batches for erasure-coded pools.
     /// Unconnected nodes are dialled in the background. Internal and unstable.
     #[doc(hidden)]
-    pub fn have_coded_paths<'a>(&self, targets: impl IntoIterator<Item = &'a Target>) -> bool {
+    pub fn all_accept_shards_and_coded_batches<'a>(
+        &self,
+        targets: impl IntoIterator<Item = &'a Target>,
+    ) -> bool {
         let mut have_all = true;
         for target in targets {
-            let connection = self.pool.connected(target);
+            let connection = self.pool.existing_connection(target);
             if connection.is_none() {
                 self.pool.dial_in_background(target);
             }
-            have_all &= connection
-                .is_some_and(|connection| negotiated_version(&connection) >= DATA_PATH_VERSION);
+            have_all &= connection.is_some_and(|connection| {
+                negotiated_version(&connection) >= TCP_AND_SHARDS_PROTOCOL_VERSION
+            });
         }
 
         have_all
@@ -158,7 +171,7 @@ impl Endpoint {
                 (
                     index,
                     this.pool
-                        .connected(&target)
+                        .existing_connection(&target)
                         .filter(|_| !is_silent)
                         .as_ref()
                         .map(path_of),

@@ -1,6 +1,6 @@
 //! A connection pool with one connection per peer. It is dialled on first use and again after it breaks.
 //!
-//! A failed dial is cached for [`BACKOFF`]. Calls during that time fail immediately, so that only one caller
+//! A failed dial is cached for [`REDIAL_BACKOFF`]. Calls during that time fail immediately, so that only one caller
 //! waits for a dead node's timeout.
 
 use std::collections::HashMap;
@@ -23,10 +23,10 @@ use crate::target::Target;
 pub(crate) const CLOSED_OTHER_CLUSTER: u32 = 1;
 pub(crate) const CLOSED_REVOKED: u32 = 2;
 pub(crate) const CLOSED_EXPIRED: u32 = 3;
-pub(crate) const CLOSED_TOO_MANY: u32 = 4;
+pub(crate) const CLOSED_TOO_MANY_CONNECTIONS: u32 = 4;
 
 /// Time after a failed dial during which no new dial is attempted.
-const BACKOFF: Duration = Duration::from_millis(500);
+const REDIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// Minimum interval between background dials of a node.
 const BACKGROUND_DIAL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -56,24 +56,24 @@ struct DialOutcome {
     background_dial_at: Option<tokio::time::Instant>,
 }
 
-type Slots = HashMap<(NodeName, Address), Arc<tokio::sync::Mutex<PeerSlot>>>;
+type SlotsByPeer = HashMap<(NodeName, Address), Arc<tokio::sync::Mutex<PeerSlot>>>;
 type FallbackAddresses = HashMap<(Role, NodeName), Vec<Address>>;
 type ClientConfigFactory = Box<dyn Fn(SocketAddr) -> ClientConfig + Send + Sync>;
 
-pub(crate) struct Pool {
+pub(crate) struct ConnectionPool {
     sockets: Arc<Sockets>,
     resolver: Resolver,
     configure: ClientConfigFactory,
     credentials: Arc<Credentials>,
     revoked: watch::Receiver<Arc<[Revocation]>>,
     // Bounded by the number of nodes in the cluster map.
-    slots: Mutex<Slots>,
+    slots: Mutex<SlotsByPeer>,
     dial_outcomes: Mutex<HashMap<Target, DialOutcome>>,
     /// Fallback addresses of nodes. Bounded by the configuration.
     fallbacks: Mutex<FallbackAddresses>,
 }
 
-impl Pool {
+impl ConnectionPool {
     pub(crate) fn new(
         sockets: Arc<Sockets>,
         configure: ClientConfigFactory,
@@ -102,14 +102,14 @@ impl Pool {
     }
 
     /// Returns the open connection to the target, without dialling.
-    pub(crate) fn connected(&self, target: &Target) -> Option<Connection> {
+    pub(crate) fn existing_connection(&self, target: &Target) -> Option<Connection> {
         let connection = self.dial_outcomes().get(target)?.connection.clone();
         connection.filter(|connection| connection.close_reason().is_none())
     }
 
     /// Returns the shortest round trip to the target, or `None` if it is not connected. A target on
     /// loopback has distance zero even without a connection, unless its last dial failed.
-    pub(crate) fn distance(&self, target: &Target) -> Option<Duration> {
+    pub(crate) fn min_round_trip_to(&self, target: &Target) -> Option<Duration> {
         if target.address.is_loopback() {
             return self
                 .dial_outcomes()
@@ -118,7 +118,7 @@ impl Pool {
                 .then_some(Duration::ZERO);
         }
 
-        self.connected(target)
+        self.existing_connection(target)
             .as_ref()
             .map(crate::measure::min_round_trip)
     }
@@ -215,7 +215,7 @@ impl Pool {
         }
 
         if let Some((at, error)) = &slot.last_failure
-            && at.elapsed() < BACKOFF
+            && at.elapsed() < REDIAL_BACKOFF
         {
             return usable
                 .map(|pooled| pooled.connection.clone())
@@ -294,8 +294,8 @@ impl Pool {
         dialling.await.map_err(|error| match error {
             DialError::Refused(error) => connection_error(target, &error),
             DialError::Stranger(error) => error,
-            DialError::Nowhere(why) => unreachable(target, &why),
-            DialError::Late => unreachable(target, "no response over UDP"),
+            DialError::Nowhere(why) => unreachable_error(target, &why),
+            DialError::Late => unreachable_error(target, "no response over UDP"),
         })
     }
 
@@ -305,7 +305,7 @@ impl Pool {
         let cluster = self.credentials.peer().cluster;
         let Some(peer) = peer_of(connection).filter(|p| p.cluster == cluster) else {
             connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");
-            return Err(denied(
+            return Err(denied_error(
                 target,
                 "its certificate belongs to a different cluster",
             ));
@@ -313,7 +313,7 @@ impl Pool {
 
         if peer.role != target.role {
             connection.close(CLOSED_OTHER_CLUSTER.into(), b"another role");
-            return Err(denied(
+            return Err(denied_error(
                 target,
                 &format!(
                     "its certificate has the role {}, expected {}",
@@ -325,7 +325,7 @@ impl Pool {
         if self.is_revoked(&peer) {
             connection.close(CLOSED_REVOKED.into(), b"revoked");
             // Treat the node as unreachable, so that the caller tries another one.
-            return Err(unreachable(target, "its certificate was revoked"));
+            return Err(unreachable_error(target, "its certificate was revoked"));
         }
 
         Ok(peer)
@@ -341,14 +341,14 @@ pub(crate) fn peer_of(connection: &Connection) -> Option<Peer> {
     Peer::of_certificate(certificates.first()?).ok()
 }
 
-fn unreachable(target: &Target, why: &str) -> RpcError {
+fn unreachable_error(target: &Target, why: &str) -> RpcError {
     RpcError::new(
         ErrorCode::Unreachable,
         format!("{} at {}: {why}", target.node, target.address),
     )
 }
 
-fn denied(target: &Target, why: &str) -> RpcError {
+fn denied_error(target: &Target, why: &str) -> RpcError {
     RpcError::new(ErrorCode::Denied, format!("{} at {}: {why}", target.node, target.address))
         .hint("check the clocks, and that this identity was issued by that cluster's CA and has not expired")
 }
@@ -359,11 +359,13 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
     // RFC 9001 section 4.8: a TLS alert travels as transport error 0x0100 plus the alert.
     const CRYPTO_ERRORS: std::ops::RangeInclusive<u64> = 0x0100..=0x01ff;
     // RFC 7301 section 3.2: `no_application_protocol`.
-    const OTHER_PROTOCOL: u64 = 0x0100 + 120;
+    const ALPN_MISMATCH_CODE: u64 = 0x0100 + 120;
 
     if let ConnectionError::ApplicationClosed(close) = error {
         match u32::try_from(close.error_code.into_inner()) {
-            Ok(CLOSED_OTHER_CLUSTER) => return denied(target, "it belongs to a different cluster"),
+            Ok(CLOSED_OTHER_CLUSTER) => {
+                return denied_error(target, "it belongs to a different cluster");
+            }
             Ok(CLOSED_REVOKED) => {
                 return RpcError::new(
                     ErrorCode::Denied,
@@ -374,7 +376,7 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
                 )
                 .hint("ask an operator for a new token: `wmall node token create`");
             }
-            Ok(CLOSED_TOO_MANY) => {
+            Ok(CLOSED_TOO_MANY_CONNECTIONS) => {
                 let reason = format!(
                     "{} at {} has reached its connection limit",
                     target.node, target.address
@@ -382,7 +384,7 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
                 return RpcError::new(ErrorCode::Busy, reason)
                     .hint("stop other processes that use this certificate, then try again");
             }
-            _ => return unreachable(target, &error.to_string()),
+            _ => return unreachable_error(target, &error.to_string()),
         }
     }
 
@@ -392,7 +394,7 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
         _ => None,
     };
     match code {
-        Some(OTHER_PROTOCOL) => {
+        Some(ALPN_MISMATCH_CODE) => {
             let own = wmall_proto::PROTOCOL_VERSION;
             let reason = format!(
                 "{} at {} supports no protocol version in common with this release, which supports up to \
@@ -406,7 +408,7 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
                      running",
             )
         }
-        Some(code) if CRYPTO_ERRORS.contains(&code) => denied(target, &error.to_string()),
-        _ => unreachable(target, &error.to_string()),
+        Some(code) if CRYPTO_ERRORS.contains(&code) => denied_error(target, &error.to_string()),
+        _ => unreachable_error(target, &error.to_string()),
     }
 }

@@ -24,16 +24,16 @@ pub const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 
 /// A link in the chain of progress trackers that enclose the running future, from the innermost
 /// outwards.
-struct Scope {
+struct ProgressScope {
     progress: Progress,
-    outer: Option<Arc<Scope>>,
+    outer: Option<Arc<ProgressScope>>,
 }
 
 tokio::task_local! {
-    static SCOPE: Option<Arc<Scope>>;
+    static SCOPE: Option<Arc<ProgressScope>>;
 }
 
-fn current_scope() -> Option<Arc<Scope>> {
+fn current_scope() -> Option<Arc<ProgressScope>> {
     SCOPE.try_with(Clone::clone).ok().flatten()
 }
 
@@ -73,7 +73,7 @@ pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> {
 pub struct Progress(Arc<Mutex<Option<Instant>>>);
 
 impl Progress {
-    pub(crate) fn last(&self) -> Option<Instant> {
+    pub(crate) fn last_progress_at(&self) -> Option<Instant> {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -85,7 +85,7 @@ impl Progress {
         async move {
             SCOPE
                 .scope(
-                    Some(Arc::new(Scope {
+                    Some(Arc::new(ProgressScope {
                         progress,
                         outer: current_scope(),
                     })),
@@ -102,7 +102,7 @@ impl Progress {
         loop {
             let outcome =
                 tokio::time::timeout(limit.saturating_sub(since.elapsed()), &mut work).await;
-            match self.last() {
+            match self.last_progress_at() {
                 Some(last) if outcome.is_err() && last > since => since = last,
                 _ => return outcome,
             }
@@ -117,7 +117,7 @@ impl Progress {
         let started = Instant::now();
         loop {
             let outcome = tokio::time::timeout(REPORT_INTERVAL, &mut work).await;
-            self.last()
+            self.last_progress_at()
                 .filter(|last| *last > started)
                 .into_iter()
                 .for_each(report_at);

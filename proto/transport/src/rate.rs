@@ -32,7 +32,7 @@ impl Rate {
     }
 
     /// Returns the bucket's level at time `now`. Each millisecond adds one thousandth of the per-second rate.
-    fn refilled(self, bucket: TokenBucket, now: Duration) -> u64 {
+    fn level_after_refill(self, bucket: TokenBucket, now: Duration) -> u64 {
         let ms = u64::try_from(now.saturating_sub(bucket.at).as_millis()).unwrap_or(u64::MAX);
         bucket
             .left
@@ -59,19 +59,20 @@ impl<K: Ord + Clone> Rates<K> {
 
     /// Takes one token from the bucket of `who`. Returns false if the bucket is empty.
     pub fn take(&mut self, who: &K, rate: Rate) -> bool {
-        self.take_at(who, rate, self.created_at.elapsed())
+        self.take_token_at(who, rate, self.created_at.elapsed())
     }
 
     /// Takes `count` tokens from the bucket of `who`. Returns false if the bucket runs empty first.
     pub fn take_many(&mut self, who: &K, rate: Rate, count: usize) -> bool {
         let now = self.created_at.elapsed();
-        (0..count).all(|_| self.take_at(who, rate, now))
+        (0..count).all(|_| self.take_token_at(who, rate, now))
     }
 
-    fn take_at(&mut self, who: &K, rate: Rate, now: Duration) -> bool {
+    fn take_token_at(&mut self, who: &K, rate: Rate, now: Duration) -> bool {
         if self.buckets.len() > PRUNE_THRESHOLD {
-            self.buckets
-                .retain(|_, bucket| bucket.rate.refilled(*bucket, now) < bucket.rate.capacity());
+            self.buckets.retain(|_, bucket| {
+                bucket.rate.level_after_refill(*bucket, now) < bucket.rate.capacity()
+            });
         }
 
         let new = TokenBucket {
@@ -80,7 +81,7 @@ impl<K: Ord + Clone> Rates<K> {
             rate,
         };
         let bucket = self.buckets.entry(who.clone()).or_insert(new);
-        let left = rate.refilled(*bucket, now);
+        let left = rate.level_after_refill(*bucket, now);
 
         // Advance only by whole milliseconds, so that the remaining fraction is credited later.
         let at =
@@ -112,7 +113,7 @@ mod tests {
 
     fn granted(rates: &mut Rates<u8>, who: u8, ms: u64, tries: usize) -> usize {
         (0..tries)
-            .filter(|_| rates.take_at(&who, RATE, Duration::from_millis(ms)))
+            .filter(|_| rates.take_token_at(&who, RATE, Duration::from_millis(ms)))
             .count()
     }
 
@@ -146,7 +147,7 @@ mod tests {
     fn full_buckets_are_pruned() {
         let mut rates: Rates<u32> = Rates::new();
         for who in 0..2 * PRUNE_THRESHOLD as u32 {
-            rates.take_at(&who, RATE, Duration::from_secs(u64::from(who)));
+            rates.take_token_at(&who, RATE, Duration::from_secs(u64::from(who)));
         }
 
         assert!(
@@ -163,13 +164,13 @@ mod tests {
             burst: 8,
         };
         let mut rates = Rates::new();
-        assert!(rates.take_at(&0, higher, Duration::ZERO));
+        assert!(rates.take_token_at(&0, higher, Duration::ZERO));
 
         for other in 1..PRUNE_THRESHOLD + 2 {
-            rates.take_at(&other, RATE, Duration::ZERO);
+            rates.take_token_at(&other, RATE, Duration::ZERO);
         }
 
-        let left = (0..9).filter(|_| rates.take_at(&0, higher, Duration::ZERO));
+        let left = (0..9).filter(|_| rates.take_token_at(&0, higher, Duration::ZERO));
         assert_eq!(left.count(), 7);
     }
 }

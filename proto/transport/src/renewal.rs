@@ -22,7 +22,7 @@ use crate::join::certificate_request;
 use crate::members::Members;
 
 /// Timeout for one renewal attempt.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const RENEWAL_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum interval between checks of the wall clock, which may be adjusted at any time.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum pause after a failed attempt. The pause is one tenth of the remaining validity if that is shorter.
@@ -126,7 +126,10 @@ impl Renewal {
             }
             RenewBy::Members(members) => {
                 let request = MetadataRequest::Renew { csr }.into();
-                match members.call_around(&request, TIMEOUT).await? {
+                match members
+                    .call_around(&request, RENEWAL_ATTEMPT_TIMEOUT)
+                    .await?
+                {
                     Response::Renewed(issued) => issued,
                     _ => {
                         return Err(RpcError::internal(
@@ -163,7 +166,7 @@ impl Renewal {
             ))
         });
         if let Some(error) = &not_yet_valid
-            && self.has_earlier_pending(&peer, now)
+            && self.has_pending_certificate_valid_sooner(&peer, now)
         {
             return Err(error.clone());
         }
@@ -190,7 +193,7 @@ impl Renewal {
     /// Returns whether the identity directory already holds a certificate that is not valid yet,
     /// but becomes valid no later than `new`. Such a certificate must be kept. If every retry
     /// replaced it with one that starts later, none would ever become valid.
-    fn has_earlier_pending(&self, new: &Peer, now_ms: u64) -> bool {
+    fn has_pending_certificate_valid_sooner(&self, new: &Peer, now_ms: u64) -> bool {
         let waiting = Identity::load_with_certificate(&self.folder, CERT_FILE);
         waiting.is_ok_and(|w| w.peer().is_ahead(now_ms) && w.peer().begins_ms <= new.begins_ms)
     }

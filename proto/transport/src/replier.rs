@@ -6,7 +6,7 @@ use bytes::Bytes;
 use wmall_proto::rpc::Response;
 use wmall_proto::{ErrorCode, RpcError, codec};
 
-use crate::holders::{Answers, FREE_RESPONSE_BYTES, READER_STALL_TIMEOUT};
+use crate::holders::{Answers, READER_STALL_TIMEOUT, UNCHARGED_RESPONSE_BYTES};
 use crate::progress::{self, Meter, Progress};
 use crate::stream::SendStream;
 
@@ -15,7 +15,7 @@ use crate::stream::SendStream;
 /// is acknowledged.
 const MIN_READ_BYTES_PER_SECOND: u64 = 64 << 10;
 /// Stream error code for a response that the caller did not read, or a request that the server will not read.
-pub(crate) const NOT_READ: u32 = 2;
+pub(crate) const NOT_READ_ERROR_CODE: u32 = 2;
 
 /// Sends the response to one call.
 pub struct Replier {
@@ -56,8 +56,8 @@ impl Replier {
                     return output;
                 }
 
-                if self.reports_progress && progress.last() > reported {
-                    reported = progress.last();
+                if self.reports_progress && progress.last_progress_at() > reported {
+                    reported = progress.last_progress_at();
                     // A caller that does not read must not hold up the work.
                     let mut writing =
                         std::pin::pin!(self.write(Bytes::from_static(&codec::PROGRESS)));
@@ -91,8 +91,8 @@ impl Replier {
         drop(answer);
 
         let mut reservation = None;
-        if frame.len() > FREE_RESPONSE_BYTES {
-            match self.answers.take(frame.len()) {
+        if frame.len() > UNCHARGED_RESPONSE_BYTES {
+            match self.answers.try_reserve_bytes(frame.len()) {
                 Ok(reserved) => reservation = Some(reserved),
                 // There is no memory budget for the response, so discard it and send `Busy` instead.
                 Err(busy) => frame = Bytes::from(codec::encode_frame(&Err::<Response, _>(busy))),
@@ -108,11 +108,11 @@ impl Replier {
 
         // Keep the reservation until the peer acknowledges the data, which stays in memory until then.
         if reservation.is_some()
-            && tokio::time::timeout(limit, self.send.released())
+            && tokio::time::timeout(limit, self.send.wait_until_buffers_released())
                 .await
                 .is_err()
         {
-            self.send.reset(NOT_READ);
+            self.send.reset(NOT_READ_ERROR_CODE);
         }
     }
 
@@ -142,7 +142,7 @@ impl Replier {
                     return Err(RpcError::new(ErrorCode::Unreachable, reason));
                 }
                 Err(_) => {
-                    self.send.reset(NOT_READ);
+                    self.send.reset(NOT_READ_ERROR_CODE);
                     let reason = format!(
                         "the caller read nothing of the response for {READER_STALL_TIMEOUT:?}"
                     );

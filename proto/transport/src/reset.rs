@@ -20,7 +20,7 @@ use crate::identity::Identity;
 #[derive(Clone, Copy)]
 pub(crate) struct ResetSecret([u8; 32]);
 
-struct TokenKey([u8; 32]);
+struct ResetTokenKey([u8; 32]);
 
 impl ResetSecret {
     pub(crate) fn of(identity: &Identity) -> Self {
@@ -36,13 +36,13 @@ impl ResetSecret {
             let input = [what, &port.to_le_bytes()].concat();
             *blake3::keyed_hash(&self.0, &input).as_bytes()
         };
-        let mut config = EndpointConfig::new(Arc::new(TokenKey(derived(b"tokens"))));
+        let mut config = EndpointConfig::new(Arc::new(ResetTokenKey(derived(b"tokens"))));
         use_tagged_ids(&mut config, derived(b"connection ids"));
         config
     }
 }
 
-impl HmacKey for TokenKey {
+impl HmacKey for ResetTokenKey {
     fn sign(&self, data: &[u8], out: &mut [u8]) {
         out.copy_from_slice(blake3::keyed_hash(&self.0, data).as_bytes());
     }

@@ -15,7 +15,7 @@ struct BudgetState<K> {
 }
 
 impl<K> BudgetState<K> {
-    fn ledger(&self) -> MutexGuard<'_, Ledger<K>> {
+    fn lock_usage_ledger(&self) -> MutexGuard<'_, Ledger<K>> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -94,12 +94,12 @@ impl<K: Ord + Clone> Room<K> {
 
     /// Returns the total amount reserved and the capacity.
     pub fn filled(&self) -> (u64, u64) {
-        self.0.ledger().filled()
+        self.0.lock_usage_ledger().filled()
     }
 
     /// Returns the amounts currently reserved by `who` and by all keys together.
     pub fn standing(&self, who: &K) -> Standing {
-        self.0.ledger().standing(who)
+        self.0.lock_usage_ledger().standing(who)
     }
 }
 
@@ -112,7 +112,7 @@ pub struct Reservation<K: Ord + Clone> {
 }
 
 impl<K: Ord + Clone> Reservation<K> {
-    fn taken(&self) -> MutexGuard<'_, Taken> {
+    fn lock_reserved_amount(&self) -> MutexGuard<'_, Taken> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -120,7 +120,7 @@ impl<K: Ord + Clone> Reservation<K> {
     pub fn grow(&self, amount: u64) -> Result<(), Refusal> {
         let more = self
             .shared
-            .ledger()
+            .lock_usage_ledger()
             .take(&self.who, self.privileged, amount)?;
         self.add(more);
         Ok(())
@@ -128,27 +128,27 @@ impl<K: Ord + Clone> Reservation<K> {
 
     /// Reserves `amount` more, ignoring the limits.
     pub fn force(&self, amount: u64) {
-        let more = self.shared.ledger().force(&self.who, amount);
+        let more = self.shared.lock_usage_ledger().force(&self.who, amount);
         self.add(more);
     }
 
     fn add(&self, more: Taken) {
-        let mut taken = self.taken();
+        let mut taken = self.lock_reserved_amount();
         taken.room += more.room;
         taken.reserve += more.reserve;
     }
 
     /// Returns the reserved amount.
     pub fn size(&self) -> u64 {
-        self.taken().total()
+        self.lock_reserved_amount().total()
     }
 }
 
 impl<K: Ord + Clone> Drop for Reservation<K> {
     fn drop(&mut self) {
-        let taken = *self.taken();
+        let taken = *self.lock_reserved_amount();
         if taken.total() > 0 {
-            self.shared.ledger().give(&self.who, taken);
+            self.shared.lock_usage_ledger().give(&self.who, taken);
             self.shared.released.notify_waiters();
         }
     }

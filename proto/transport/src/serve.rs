@@ -27,17 +27,19 @@ use wmall_traces::{Carried, Frame};
 use crate::body::Body;
 use crate::clock::now_ms;
 use crate::endpoint::{Endpoint, server_config};
-use crate::holders::{FREE_HEADER_BYTES, Holder, PrincipalBudget, ServerBudgets, source};
+use crate::holders::{Holder, PrincipalBudget, ServerBudgets, UNCHARGED_HEADER_BYTES, source};
 use crate::identity::Peer;
-use crate::pool::{CLOSED_EXPIRED, CLOSED_OTHER_CLUSTER, CLOSED_REVOKED, CLOSED_TOO_MANY, peer_of};
+use crate::pool::{
+    CLOSED_EXPIRED, CLOSED_OTHER_CLUSTER, CLOSED_REVOKED, CLOSED_TOO_MANY_CONNECTIONS, peer_of,
+};
 use crate::progress::{self, Meter};
-use crate::replier::{NOT_READ, Replier};
+use crate::replier::{NOT_READ_ERROR_CODE, Replier};
 use crate::room::{Reservation, Room};
 use crate::stream::{RecvStream, SendStream};
-use crate::tuning::{FIRST_WINDOW, first_window_of, window_of};
+use crate::tuning::{MIN_WINDOW_BYTES, fair_share_window_bytes, initial_window_bytes};
 
 /// Bytes of a request header that are reserved at a time, before they are read.
-const HEADER_STEP: usize = 256 << 10;
+const HEADER_BYTES_PER_RESERVATION: usize = 256 << 10;
 /// Timeout for a handshake. Limits how long an unauthenticated peer can occupy a handshake slot.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a connection waits for a handshake slot, since many clients behind one address may connect
@@ -49,14 +51,14 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for sending `Busy` to a call that exceeds a limit.
 const REJECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a peer gets to read its last responses after its certificate has expired.
-const EXPIRY_GRACE: Duration = Duration::from_secs(5);
+const EXPIRED_CERTIFICATE_GRACE: Duration = Duration::from_secs(5);
 /// Interval at which a connection's windows are recomputed from the number of connections.
 const WINDOW_RESIZE_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum duration of one timer. Longer waits are split.
-const LONGEST_SLEEP: Duration = Duration::from_secs(86_400);
+const MAX_EXPIRY_TIMER_DURATION: Duration = Duration::from_secs(86_400);
 /// Number of concurrent handshakes with unvalidated addresses. Further peers first get a QUIC Retry, which costs them a
 /// round trip.
-const UNVALIDATED_HANDSHAKES: u64 = 16;
+const MAX_UNVALIDATED_HANDSHAKES: u64 = 16;
 /// Maximum time that a call may make no progress.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -106,7 +108,8 @@ impl Endpoint {
             // host that really has that address.
             let anonymous = IpAddr::from([0; 4]);
             let handshakes = self.budgets.handshakes();
-            let may_skip_validation = handshakes.standing(&anonymous).own < UNVALIDATED_HANDSHAKES;
+            let may_skip_validation =
+                handshakes.standing(&anonymous).own < MAX_UNVALIDATED_HANDSHAKES;
             let unvalidated = may_skip_validation
                 .then(|| handshakes.try_take(anonymous, false, 1).ok())
                 .flatten();
@@ -122,8 +125,8 @@ impl Endpoint {
             let config = server_config(
                 &tls.quic,
                 incoming.remote_address().ip(),
-                self.sockets.small_buffers(),
-                FIRST_WINDOW,
+                self.sockets.has_undersized_buffers(),
+                MIN_WINDOW_BYTES,
             );
 
             let server = self.connection_server(&handler);
@@ -243,18 +246,19 @@ impl<H: Handler> ConnectionServer<H> {
         let budget = self.budgets.for_peer(&peer);
         let Ok((_reservation, own, all)) = budget.reserve_connection() else {
             tracing::debug!(peer = %budget.holder, "too many connections");
-            return connection.close(CLOSED_TOO_MANY.into(), b"too many connections");
+            return connection.close(CLOSED_TOO_MANY_CONNECTIONS.into(), b"too many connections");
         };
 
-        let mut window = first_window_of(own, all);
-        set_windows(&connection, window);
+        let mut window = initial_window_bytes(own, all);
+        set_flow_control_windows(&connection, window);
         let mut resize_timer = tokio::time::interval_at(
             Instant::now() + WINDOW_RESIZE_INTERVAL,
             WINDOW_RESIZE_INTERVAL,
         );
         resize_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
-        let expiry_timer = tokio::time::sleep(peer.remaining(now_ms()).min(LONGEST_SLEEP));
+        let expiry_timer =
+            tokio::time::sleep(peer.remaining(now_ms()).min(MAX_EXPIRY_TIMER_DURATION));
         tokio::pin!(expiry_timer);
         let reports_progress = crate::tls::negotiated_version(&connection) >= 3;
         let mut calls = JoinSet::new();
@@ -273,21 +277,21 @@ impl<H: Handler> ConnectionServer<H> {
             tokio::select! {
                 stream = connection.accept_bi() => {
                     let Ok((send, receive)) = stream else { break };
-                    let replier = Replier::new(SendStream::Quic(send), budget.answers(), reports_progress);
+                    let replier = Replier::new(SendStream::Quic(send), budget.response_budget(), reports_progress);
                     calls.spawn_boxed(self.admit_call(&peer, &budget, replier, RecvStream::Quic(receive)));
                 }
                 Some(_) = calls.join_next() => {}
                 _ = self.revoked.changed() => {}
                 _ = resize_timer.tick() => {
-                    let (own, all) = budget.connections();
-                    let before = std::mem::replace(&mut window, window_of(own, all));
+                    let (own, all) = budget.own_and_total_connections();
+                    let before = std::mem::replace(&mut window, fair_share_window_bytes(own, all));
                     if before != window {
-                        set_windows(&connection, window);
+                        set_flow_control_windows(&connection, window);
                     }
                 }
                 () = &mut expiry_timer => {
                     if !peer.remaining(now_ms()).is_zero() {
-                        expiry_timer.as_mut().reset(Instant::now() + peer.remaining(now_ms()).min(LONGEST_SLEEP));
+                        expiry_timer.as_mut().reset(Instant::now() + peer.remaining(now_ms()).min(MAX_EXPIRY_TIMER_DURATION));
                         continue;
                     }
                     // The peer's certificate has expired, so accept no more calls, but let those in
@@ -296,7 +300,7 @@ impl<H: Handler> ConnectionServer<H> {
                     while calls.join_next().await.is_some() {}
                     // Give the peer time to read the last responses and disconnect, then close the
                     // connection.
-                    let _ = tokio::time::timeout(EXPIRY_GRACE, connection.closed()).await;
+                    let _ = tokio::time::timeout(EXPIRED_CERTIFICATE_GRACE, connection.closed()).await;
                     return connection.close(CLOSED_EXPIRED.into(), b"expired");
                 }
             }
@@ -308,7 +312,7 @@ impl<H: Handler> ConnectionServer<H> {
 }
 
 /// Sets the connection's send and receive windows to `window` bytes.
-fn set_windows(connection: &quinn::Connection, window: u64) {
+fn set_flow_control_windows(connection: &quinn::Connection, window: u64) {
     connection.set_send_window(window);
     connection.set_receive_window(VarInt::from_u32(u32::try_from(window).unwrap_or(u32::MAX)));
 }
@@ -322,7 +326,7 @@ struct Caller {
 
 /// Rejects a call that exceeds a limit, without reading its request.
 async fn refuse_call(replier: Replier, receive: RecvStream, busy: RpcError) {
-    receive.stop(NOT_READ);
+    receive.stop(NOT_READ_ERROR_CODE);
     let _ = tokio::time::timeout(REJECT_TIMEOUT, replier.send(Err(busy))).await;
 }
 
@@ -403,7 +407,7 @@ struct RequestHeader {
 
 /// Reads a request header.
 ///
-/// Memory is reserved in steps of `HEADER_STEP` bytes as the header arrives. A caller therefore
+/// Memory is reserved in steps of `HEADER_BYTES_PER_RESERVATION` bytes as the header arrives. A caller therefore
 /// cannot tie up memory just by declaring a large length.
 async fn read_request(
     receive: &mut RecvStream,
@@ -440,13 +444,13 @@ async fn read_request(
 
     let length = codec::check_frame_length(prefix).map_err(|e| bad(e.to_string()))?;
     let memory = budget.header_reservation();
-    let mut allowed_bytes = FREE_HEADER_BYTES;
+    let mut allowed_bytes = UNCHARGED_HEADER_BYTES;
     let mut meter = Meter::default();
     let mut bytes = Vec::with_capacity(length.min(allowed_bytes));
 
     while bytes.len() < length {
         if bytes.len() == allowed_bytes {
-            let step = HEADER_STEP.min(length - allowed_bytes);
+            let step = HEADER_BYTES_PER_RESERVATION.min(length - allowed_bytes);
             memory
                 .grow(step as u64)
                 .map_err(|refusal| budget.header_limit_error(refusal))?;
@@ -455,7 +459,7 @@ async fn read_request(
         }
 
         let part = receive
-            .read_more(length.min(allowed_bytes) - bytes.len())
+            .read_or_fail_at_end(length.min(allowed_bytes) - bytes.len())
             .await
             .map_err(|e| bad(e.to_string()))?;
         meter.add(part.len());

@@ -14,15 +14,15 @@ use std::task::{Context, Poll};
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
 
-pub(crate) struct CompactSocket(pub(crate) Arc<dyn AsyncUdpSocket>);
+pub(crate) struct SmallReceiveBufferSocket(pub(crate) Arc<dyn AsyncUdpSocket>);
 
-impl fmt::Debug for CompactSocket {
+impl fmt::Debug for SmallReceiveBufferSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
 }
 
-impl AsyncUdpSocket for CompactSocket {
+impl AsyncUdpSocket for SmallReceiveBufferSocket {
     fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
         self.0.clone().create_io_poller()
     }

@@ -10,7 +10,7 @@ use quinn::{Runtime, ServerConfig, TokioRuntime};
 
 use crate::connection_id::ephemeral_config;
 use crate::reset::ResetSecret;
-use crate::socket::CompactSocket;
+use crate::socket::SmallReceiveBufferSocket;
 use crate::tuning;
 
 /// The main UDP socket of an endpoint, and an optional second one for the other address family.
@@ -36,7 +36,7 @@ fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::
     let quinn = quinn::Endpoint::new_with_abstract_socket(
         config,
         None,
-        Arc::new(CompactSocket(wrapped)),
+        Arc::new(SmallReceiveBufferSocket(wrapped)),
         runtime,
     )?;
     Ok((quinn, socket.buffer_bytes))
@@ -44,7 +44,7 @@ fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::
 
 /// Returns whether a socket bound to `bound` can reach `peer`. The IPv6 wildcard address reaches both
 /// families.
-fn reaches(bound: IpAddr, peer: IpAddr) -> bool {
+fn can_reach_address_family(bound: IpAddr, peer: IpAddr) -> bool {
     bound.is_ipv4() == peer.is_ipv4() || bound == IpAddr::V6(Ipv6Addr::UNSPECIFIED)
 }
 
@@ -66,8 +66,8 @@ impl Sockets {
     }
 
     /// Returns whether the kernel granted smaller socket buffers than are needed under load.
-    pub(crate) fn small_buffers(&self) -> bool {
-        self.buffer_bytes < tuning::SMALL_BUFFER
+    pub(crate) fn has_undersized_buffers(&self) -> bool {
+        self.buffer_bytes < tuning::MIN_ADEQUATE_BUFFER_BYTES
     }
 
     /// Starts accepting connections on the main socket.
@@ -77,7 +77,7 @@ impl Sockets {
 
     /// Returns an endpoint that can reach `peer`, binding the second socket if necessary.
     pub fn for_peer(&self, peer: IpAddr) -> io::Result<quinn::Endpoint> {
-        if reaches(self.main.local_addr()?.ip(), peer) {
+        if can_reach_address_family(self.main.local_addr()?.ip(), peer) {
             return Ok(self.main.clone());
         }
 
@@ -131,7 +131,11 @@ mod tests {
             ("fd00::2", "fd00::1", true),
             ("fd00::2", "10.0.0.1", false),
         ] {
-            assert_eq!(reaches(ip(bound), ip(peer)), expected, "{bound} to {peer}");
+            assert_eq!(
+                can_reach_address_family(ip(bound), ip(peer)),
+                expected,
+                "{bound} to {peer}"
+            );
         }
     }
 }

@@ -70,10 +70,10 @@ impl SendStream {
     }
 
     /// Waits until the bytes of a finished stream are no longer in this process's memory.
-    pub(crate) async fn released(&mut self) {
+    pub(crate) async fn wait_until_buffers_released(&mut self) {
         match self {
             Self::Quic(stream) => drop(stream.stopped().await),
-            Self::Tcp(stream) => stream.released().await,
+            Self::Tcp(stream) => stream.wait_until_buffers_released().await,
         }
     }
 }
@@ -96,13 +96,16 @@ impl RecvStream {
     }
 
     /// Like [`Self::read`], but the end of the stream is an error.
-    pub(crate) async fn read_more(&mut self, max_bytes: usize) -> Result<Bytes, StreamError> {
+    pub(crate) async fn read_or_fail_at_end(
+        &mut self,
+        max_bytes: usize,
+    ) -> Result<Bytes, StreamError> {
         self.read(max_bytes).await?.ok_or(StreamError::Truncated)
     }
 
     pub(crate) async fn read_exact(&mut self, mut buffer: &mut [u8]) -> Result<(), StreamError> {
         while !buffer.is_empty() {
-            let part = self.read_more(buffer.len()).await?;
+            let part = self.read_or_fail_at_end(buffer.len()).await?;
             let (filled, rest) = buffer.split_at_mut(part.len());
             filled.copy_from_slice(&part);
             buffer = rest;

@@ -12,10 +12,10 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_rustls::TlsStream;
 
-const MAX_FRAME: usize = 256 << 10;
+const MAX_FRAME_BYTES: usize = 256 << 10;
 /// Size of the socket's read buffer. rustls reads at most one record at a time, so without a buffer
 /// each record would cost a system call.
-const READ_BUFFER: usize = 128 << 10;
+const READ_BUFFER_BYTES: usize = 128 << 10;
 /// Size in bytes of the test message that the client sends after the TLS handshake. The server
 /// replies with as many bytes once it has admitted the connection. If the network drops full-sized
 /// packets, this makes the setup fail instead of a later call.
@@ -27,7 +27,7 @@ pub(crate) type TcpConnection = TlsStream<BufReader<TcpStream>>;
 
 pub(crate) fn prepare_socket(socket: TcpStream) -> io::Result<BufReader<TcpStream>> {
     socket.set_nodelay(true)?;
-    Ok(BufReader::with_capacity(READ_BUFFER, socket))
+    Ok(BufReader::with_capacity(READ_BUFFER_BYTES, socket))
 }
 
 pub(crate) async fn send_greeting(connection: &mut TcpConnection) -> io::Result<()> {
@@ -55,7 +55,7 @@ pub(crate) struct FrameSender {
 impl FrameSender {
     /// Takes one frame from the start of `bytes`, and returns its length. Cancel-safe.
     pub(crate) async fn write_some(&mut self, bytes: &mut Bytes) -> Result<usize, TcpClosed> {
-        let length = bytes.len().min(MAX_FRAME);
+        let length = bytes.len().min(MAX_FRAME_BYTES);
         if length > 0 {
             let frames = self.frames.as_ref().ok_or(TcpClosed)?;
             let permit = frames.reserve().await.map_err(|_| TcpClosed)?;
@@ -73,7 +73,7 @@ impl FrameSender {
     }
 
     /// Waits until the connection holds no more bytes of the call.
-    pub(crate) async fn released(&self) {
+    pub(crate) async fn wait_until_buffers_released(&self) {
         self.reset.closed().await;
     }
 }
@@ -111,7 +111,7 @@ pub(crate) struct DrainLimits {
 
 /// The connection's side of one call. It moves frames between the socket and the call's
 /// `FrameSender` and `FrameReceiver`.
-pub(crate) struct Exchange {
+pub(crate) struct TcpCallDriver {
     outgoing: mpsc::Receiver<Bytes>,
     incoming: mpsc::Sender<Bytes>,
     /// Receives a message if the call is reset, and closes once the call's sender and receiver are
@@ -119,7 +119,7 @@ pub(crate) struct Exchange {
     reset: mpsc::Receiver<()>,
 }
 
-impl Exchange {
+impl TcpCallDriver {
     pub(crate) fn new() -> (Self, FrameSender, FrameReceiver) {
         let (frames, outgoing) = mpsc::channel(1);
         let (incoming, parts) = mpsc::channel(1);
@@ -185,7 +185,7 @@ impl Exchange {
 
 /// Lets rustls send a frame with one system call. By default it buffers 64 KiB.
 fn widen_send_buffer(connection: &mut TcpConnection) {
-    let limit = Some(MAX_FRAME + size_of::<u32>());
+    let limit = Some(MAX_FRAME_BYTES + size_of::<u32>());
     match connection {
         TlsStream::Client(stream) => stream.get_mut().1.set_buffer_limit(limit),
         TlsStream::Server(stream) => stream.get_mut().1.set_buffer_limit(limit),
@@ -219,7 +219,7 @@ async fn read_frames(
 ) -> io::Result<()> {
     loop {
         let mut left = reader.read_u32_le().await? as usize;
-        if left > MAX_FRAME {
+        if left > MAX_FRAME_BYTES {
             return Err(io::ErrorKind::InvalidData.into());
         }
         if left == 0 {

@@ -25,28 +25,28 @@ use crate::measure::retransmission_allowance;
 use crate::stream::{RecvStream, SendStream};
 use crate::target::Target;
 use crate::tcp_framing::{
-    DrainLimits, Exchange, SETUP_TIMEOUT, TcpConnection, prepare_socket, receive_greeting,
+    DrainLimits, SETUP_TIMEOUT, TcpCallDriver, TcpConnection, prepare_socket, receive_greeting,
     send_greeting,
 };
-use crate::tls::{DATA_PATH_VERSION, negotiated_version, tcp_peer};
+use crate::tls::{TCP_AND_SHARDS_PROTOCOL_VERSION, negotiated_version, tcp_peer};
 
 /// Minimum body size for TCP. Smaller bodies stay on QUIC.
-const MIN_BULK_BYTES: u64 = 192 << 10;
-const MAX_PER_PEER: usize = 24;
+const MIN_BODY_BYTES_FOR_TCP: u64 = 192 << 10;
+const MAX_CONNECTIONS_PER_PEER: usize = 24;
 /// Time after which an idle connection is closed. If a firewall starts to drop TCP packets, a put
 /// times out. This time is shorter than the put's timeout, so the other idle connections are closed
 /// by then and the retry cannot pick one of them.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after a failed dial during which no new dial is attempted.
-const BACKOFF: Duration = Duration::from_secs(10);
+const REDIAL_BACKOFF: Duration = Duration::from_secs(10);
 /// Limits on draining a cancelled download. Beyond them, closing the connection and dialling again is cheaper.
-const LINGER: DrainLimits = DrainLimits {
+const CANCELLED_CALL_DRAIN_LIMITS: DrainLimits = DrainLimits {
     time: Duration::from_secs(1),
     discarded_bytes: 1 << 20,
 };
 
 /// The file descriptors that all endpoints of a process may use for outgoing connections.
-static DESCRIPTORS: Semaphore = Semaphore::const_new(160);
+static FILE_DESCRIPTOR_PERMITS: Semaphore = Semaphore::const_new(160);
 
 /// Returns the body size of a put, or the maximum body size of the response to a read.
 fn body_bytes(request: &Request) -> u64 {
@@ -67,7 +67,7 @@ fn body_bytes(request: &Request) -> u64 {
 #[derive(Default)]
 struct PeerConnections {
     /// Idle TCP connections, most recently used last, each with the id of the QUIC connection that it depends on.
-    idle: Vec<(usize, oneshot::Sender<Exchange>)>,
+    idle: Vec<(usize, oneshot::Sender<TcpCallDriver>)>,
     established: usize,
     dialling: usize,
     failed_at: Option<Instant>,
@@ -79,8 +79,10 @@ impl PeerConnections {
     /// step, and a short transfer makes few handshakes.
     fn may_dial(&self) -> bool {
         self.dialling <= self.established
-            && self.dialling + self.established < MAX_PER_PEER
-            && self.failed_at.is_none_or(|at| at.elapsed() >= BACKOFF)
+            && self.dialling + self.established < MAX_CONNECTIONS_PER_PEER
+            && self
+                .failed_at
+                .is_none_or(|at| at.elapsed() >= REDIAL_BACKOFF)
     }
 }
 
@@ -110,21 +112,21 @@ impl TcpPool {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn update(&self, target: &Target, change: impl FnOnce(&mut PeerConnections)) {
+    fn update_peer(&self, target: &Target, change: impl FnOnce(&mut PeerConnections)) {
         if let Some(peer) = self.peers().get_mut(target) {
             change(peer);
         }
     }
 
     /// Starts a call on an idle connection. Returns `None` if the call should use `quic`.
-    pub(crate) fn open(
+    pub(crate) fn try_start_call(
         self: &Arc<Self>,
         target: &Target,
         quic: &Connection,
         request: &Request,
     ) -> Option<(SendStream, RecvStream)> {
-        if body_bytes(request) < MIN_BULK_BYTES
-            || negotiated_version(quic) < DATA_PATH_VERSION
+        if body_bytes(request) < MIN_BODY_BYTES_FOR_TCP
+            || negotiated_version(quic) < TCP_AND_SHARDS_PROTOCOL_VERSION
             || !retransmission_allowance(quic).is_zero()
         {
             return None;
@@ -133,14 +135,14 @@ impl TcpPool {
         let mut peers = self.peers();
         let peer = peers.entry(target.clone()).or_default();
         while let Some((quic_id, idle)) = peer.idle.pop() {
-            let (exchange, sender, receiver) = Exchange::new();
+            let (exchange, sender, receiver) = TcpCallDriver::new();
             if quic_id == quic.stable_id() && idle.send(exchange).is_ok() {
                 return Some((SendStream::Tcp(sender), RecvStream::Tcp(receiver)));
             }
         }
 
         if peer.may_dial()
-            && let Ok(descriptor) = DESCRIPTORS.try_acquire()
+            && let Ok(descriptor) = FILE_DESCRIPTOR_PERMITS.try_acquire()
         {
             peer.dialling += 1;
             let running = self.clone().run_connection(target.clone(), quic.clone());
@@ -159,7 +161,7 @@ impl TcpPool {
             tokio::time::timeout(SETUP_TIMEOUT, self.dial(&target, quic.remote_address()));
         let dialled = dialling.await.map_err(io::Error::from).flatten();
 
-        self.update(&target, |peer| {
+        self.update_peer(&target, |peer| {
             peer.dialling -= 1;
             match &dialled {
                 Ok(_) => peer.established += 1,
@@ -173,7 +175,10 @@ impl TcpPool {
 
         let carrying = async {
             while let Some(exchange) = self.next_call(&target, &quic, &mut connection).await
-                && exchange.run(&mut connection, LINGER).await.is_ok()
+                && exchange
+                    .run(&mut connection, CANCELLED_CALL_DRAIN_LIMITS)
+                    .await
+                    .is_ok()
             {}
         };
         tokio::select! {
@@ -181,7 +186,7 @@ impl TcpPool {
             _ = quic.closed() => {}
         }
 
-        self.update(&target, |peer| {
+        self.update_peer(&target, |peer| {
             peer.established -= 1;
             peer.idle.retain(|(_, idle)| !idle.is_closed());
         });
@@ -217,9 +222,9 @@ impl TcpPool {
         target: &Target,
         quic: &Connection,
         connection: &mut TcpConnection,
-    ) -> Option<Exchange> {
+    ) -> Option<TcpCallDriver> {
         let (idle, mut call) = oneshot::channel();
-        self.update(target, |peer| peer.idle.push((quic.stable_id(), idle)));
+        self.update_peer(target, |peer| peer.idle.push((quic.stable_id(), idle)));
 
         tokio::select! {
             call = &mut call => return call.ok(),

@@ -22,8 +22,8 @@ use crate::provider::provider;
 
 /// The first version of the wire protocol in which a data node may listen on TCP. From this version
 /// on, it also accepts shards directly from a gateway, and batches for erasure-coded pools.
-pub(crate) const DATA_PATH_VERSION: u16 = 4;
-const DATA_PATH_ALPN: &[u8] = b"wmall/4";
+pub(crate) const TCP_AND_SHARDS_PROTOCOL_VERSION: u16 = 4;
+const TCP_AND_SHARDS_ALPN: &[u8] = b"wmall/4";
 const TCP_ALPN: &[u8] = b"wmall-tcp/1";
 
 #[derive(Clone)]
@@ -44,8 +44,8 @@ fn roots(ca: &CertificateDer<'static>) -> Result<Arc<RootCertStore>, rustls::Err
 }
 
 /// Returns the ALPN protocols that this release supports, newest first.
-fn protocols() -> Vec<Vec<u8>> {
-    [DATA_PATH_ALPN, WIDE_AREA_ALPN, TRACED_ALPN, ALPN]
+fn supported_alpn_protocols() -> Vec<Vec<u8>> {
+    [TCP_AND_SHARDS_ALPN, WIDE_AREA_ALPN, TRACED_ALPN, ALPN]
         .map(Vec::from)
         .into()
 }
@@ -56,7 +56,7 @@ pub(crate) fn negotiated_version(connection: &quinn::Connection) -> u16 {
         .handshake_data()
         .and_then(|data| data.downcast::<HandshakeData>().ok());
     match data.and_then(|data| data.protocol).as_deref() {
-        Some(DATA_PATH_ALPN) => DATA_PATH_VERSION,
+        Some(TCP_AND_SHARDS_ALPN) => TCP_AND_SHARDS_PROTOCOL_VERSION,
         Some(WIDE_AREA_ALPN) => 3,
         Some(TRACED_ALPN) => 2,
         _ => 1,
@@ -86,7 +86,7 @@ pub(crate) fn server(
         .with_cert_resolver(credentials);
 
     Ok(ServerTls {
-        quic: Arc::new(without_resumption(config.clone(), protocols()).try_into()?),
+        quic: Arc::new(without_resumption(config.clone(), supported_alpn_protocols()).try_into()?),
         tcp: without_resumption(config, vec![TCP_ALPN.to_vec()]).into(),
     })
 }
@@ -99,7 +99,7 @@ pub(crate) fn client(
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_root_certificates(roots(&identity.ca)?)
         .with_client_cert_resolver(credentials);
-    config.alpn_protocols = protocols();
+    config.alpn_protocols = supported_alpn_protocols();
     config.resumption = Resumption::disabled();
     config.enable_early_data = false;
     let quic = QuicClientConfig::try_from(config.clone())?;
@@ -110,7 +110,7 @@ pub(crate) fn client(
 
 /// Builds the TLS configuration of the join port. It requests no client certificate, and appends the CA
 /// certificate to the chain, so that a client that knows the CA fingerprint can verify the chain.
-pub(crate) fn join_server(identity: &Identity) -> Result<Arc<QuicServerConfig>, TlsError> {
+pub(crate) fn join_server_config(identity: &Identity) -> Result<Arc<QuicServerConfig>, TlsError> {
     let mut chain = identity.chain.clone();
     chain.push(identity.ca.clone());
     let provider = provider();
@@ -125,9 +125,11 @@ pub(crate) fn join_server(identity: &Identity) -> Result<Arc<QuicServerConfig>, 
     ))
 }
 
-pub(crate) fn join_client(ca_fingerprint: [u8; 32]) -> Result<Arc<QuicClientConfig>, TlsError> {
+pub(crate) fn join_client_config(
+    ca_fingerprint: [u8; 32],
+) -> Result<Arc<QuicClientConfig>, TlsError> {
     let provider = Arc::new(provider());
-    let verifier = Arc::new(PinnedCa {
+    let verifier = Arc::new(PinnedCaVerifier {
         fingerprint: ca_fingerprint,
         provider: provider.clone(),
     });
@@ -145,12 +147,12 @@ pub(crate) fn join_client(ca_fingerprint: [u8; 32]) -> Result<Arc<QuicClientConf
 /// A verifier that finds the CA in the server's chain by its fingerprint, and then checks the signatures,
 /// name and validity period as usual.
 #[derive(Debug)]
-struct PinnedCa {
+struct PinnedCaVerifier {
     fingerprint: [u8; 32],
     provider: Arc<CryptoProvider>,
 }
 
-impl ServerCertVerifier for PinnedCa {
+impl ServerCertVerifier for PinnedCaVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -1,8 +1,8 @@
 //! QUIC settings. Loopback connections use nearly the largest possible UDP datagrams; other paths use MTU
 //! discovery.
 //!
-//! Each connection is limited to [`MAX_STREAMS`] open calls and at most [`FULL_WINDOW`] bytes in flight (see
-//! [`window_of`]).
+//! Each connection is limited to [`MAX_STREAMS`] open calls and at most [`MAX_WINDOW_BYTES`] bytes in flight (see
+//! [`fair_share_window_bytes`]).
 
 mod socket;
 
@@ -17,18 +17,18 @@ use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, Va
 /// Maximum number of concurrent calls on one connection.
 const MAX_STREAMS: u32 = 512;
 /// Maximum bytes in flight on one connection. Measurements showed this to be enough.
-pub(crate) const FULL_WINDOW: u64 = 64 << 20;
+pub(crate) const MAX_WINDOW_BYTES: u64 = 64 << 20;
 /// Bytes allowed in flight on a connection until its principal is known. Also the minimum window.
-pub(crate) const FIRST_WINDOW: u64 = 256 << 10;
+pub(crate) const MIN_WINDOW_BYTES: u64 = 256 << 10;
 /// Total bytes to divide among the windows of all connections. A connection's share is computed when it
 /// opens, and again every few seconds.
-const WINDOW_BUDGET: u64 = 512 << 20;
-/// Minimum divisor of `WINDOW_BUDGET`, so that the first connection gets no more than `FULL_WINDOW`.
-const MIN_COUNTED_CONNECTIONS: u64 = 8;
+const TOTAL_WINDOW_BUDGET_BYTES: u64 = 512 << 20;
+/// Minimum divisor of `TOTAL_WINDOW_BUDGET_BYTES`, so that the first connection gets no more than `MAX_WINDOW_BYTES`.
+const MIN_WINDOW_BUDGET_DIVISOR: u64 = 8;
 /// Maximum bytes in flight for one call.
 const STREAM_WINDOW: u64 = 16 << 20;
 /// Socket buffer size in bytes below which large datagrams are dropped too often to be worthwhile.
-pub(crate) const SMALL_BUFFER: usize = 1 << 20;
+pub(crate) const MIN_ADEQUATE_BUFFER_BYTES: usize = 1 << 20;
 /// UDP payload size in bytes on loopback.
 const LOOPBACK_MTU: u16 = 65_000;
 /// The largest possible UDP payload in bytes. A datagram that the kernel has coalesced also fits.
@@ -54,18 +54,18 @@ const INITIAL_ROUND_TRIP: Duration = Duration::from_millis(120);
 ///
 /// A principal's first connection gets the full window, the second a quarter of it, the third a
 /// ninth, and so on. However many connections the principal opens before the windows are
-/// recomputed, it gets less than twice [`FULL_WINDOW`] in total, plus [`FIRST_WINDOW`] per
+/// recomputed, it gets less than twice [`MAX_WINDOW_BYTES`] in total, plus [`MIN_WINDOW_BYTES`] per
 /// connection.
-pub(crate) fn first_window_of(own: u64, all: u64) -> u64 {
-    window_of(own.max(1).saturating_mul(own.max(1)), all)
+pub(crate) fn initial_window_bytes(own: u64, all: u64) -> u64 {
+    fair_share_window_bytes(own.max(1).saturating_mul(own.max(1)), all)
 }
 
 /// Returns the window in bytes for an established connection, given that its principal has `own` connections
 /// and the server has `all`. A principal's connections get equal shares.
-pub(crate) fn window_of(own: u64, all: u64) -> u64 {
-    (FULL_WINDOW / own.max(1))
-        .min(WINDOW_BUDGET / all.max(MIN_COUNTED_CONNECTIONS))
-        .max(FIRST_WINDOW)
+pub(crate) fn fair_share_window_bytes(own: u64, all: u64) -> u64 {
+    (MAX_WINDOW_BYTES / own.max(1))
+        .min(TOTAL_WINDOW_BUDGET_BYTES / all.max(MIN_WINDOW_BUDGET_DIVISOR))
+        .max(MIN_WINDOW_BYTES)
 }
 
 /// Allows the endpoint to receive datagrams of the maximum UDP size.
@@ -75,8 +75,12 @@ pub(crate) fn accept_large_datagrams(config: &mut EndpointConfig) {
 }
 
 /// Returns the transport settings for a peer, with at most `window` bytes in flight in each direction.
-pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<TransportConfig> {
-    let window = window.min(FULL_WINDOW);
+pub(crate) fn transport_config_for_peer(
+    peer: IpAddr,
+    small_buffers: bool,
+    window: u64,
+) -> Arc<TransportConfig> {
+    let window = window.min(MAX_WINDOW_BYTES);
     let bytes = |n: u64| VarInt::from_u32(u32::try_from(n).unwrap_or(u32::MAX));
 
     let mut config = TransportConfig::default();
@@ -92,17 +96,17 @@ pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<T
         .keep_alive_interval(Some(KEEP_ALIVE))
         .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok());
 
-    set_path(&mut config, peer, small_buffers);
+    set_mtu_and_congestion_control(&mut config, peer, small_buffers);
     Arc::new(config)
 }
 
 /// Sets the MTU and the congestion control for the path to `peer`. `buffer_bytes` is the smaller of
 /// the socket's send and receive buffer sizes.
 pub fn tune_path(config: &mut TransportConfig, peer: IpAddr, buffer_bytes: usize) {
-    set_path(config, peer, buffer_bytes < SMALL_BUFFER);
+    set_mtu_and_congestion_control(config, peer, buffer_bytes < MIN_ADEQUATE_BUFFER_BYTES);
 }
 
-fn set_path(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
+fn set_mtu_and_congestion_control(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
     if peer.to_canonical().is_loopback() {
         let mut cubic = CubicConfig::default();
         cubic.initial_window(LOOPBACK_WINDOW);
@@ -134,7 +138,7 @@ mod tests {
     #[test]
     fn initial_window_shrinks_with_connection_count() {
         const MIB: u64 = 1 << 20;
-        let first = |own, all| first_window_of(own, all);
+        let first = |own, all| initial_window_bytes(own, all);
         assert_eq!(
             (first(0, 0), first(1, 1), first(1, 8)),
             (64 * MIB, 64 * MIB, 64 * MIB)
@@ -145,32 +149,46 @@ mod tests {
         );
         assert_eq!(
             (first(16, 16), first(256, 256)),
-            (FIRST_WINDOW, FIRST_WINDOW)
+            (MIN_WINDOW_BYTES, MIN_WINDOW_BYTES)
         );
         assert_eq!((first(1, 64), first(1, 1024)), (8 * MIB, MIB / 2));
 
         let of_one: u64 = (1..=256).map(|n| first(n, n)).sum();
-        assert!(of_one < 2 * FULL_WINDOW + 256 * FIRST_WINDOW, "{of_one}");
+        assert!(
+            of_one < 2 * MAX_WINDOW_BYTES + 256 * MIN_WINDOW_BYTES,
+            "{of_one}"
+        );
     }
 
     #[test]
     fn recomputed_windows_are_equal_shares() {
         const MIB: u64 = 1 << 20;
         assert_eq!(
-            (window_of(0, 0), window_of(1, 1), window_of(1, 8)),
+            (
+                fair_share_window_bytes(0, 0),
+                fair_share_window_bytes(1, 1),
+                fair_share_window_bytes(1, 8)
+            ),
             (64 * MIB, 64 * MIB, 64 * MIB)
         );
         assert_eq!(
-            (window_of(2, 2), window_of(4, 8), window_of(16, 16)),
+            (
+                fair_share_window_bytes(2, 2),
+                fair_share_window_bytes(4, 8),
+                fair_share_window_bytes(16, 16)
+            ),
             (32 * MIB, 16 * MIB, 4 * MIB)
         );
         assert_eq!(
-            (window_of(256, 256), window_of(1, 64)),
-            (FIRST_WINDOW, 8 * MIB)
+            (
+                fair_share_window_bytes(256, 256),
+                fair_share_window_bytes(1, 64)
+            ),
+            (MIN_WINDOW_BYTES, 8 * MIB)
         );
 
         for n in 1..=256 {
-            assert!(n * window_of(n, n) <= FULL_WINDOW, "{n}");
+            assert!(n * fair_share_window_bytes(n, n) <= MAX_WINDOW_BYTES, "{n}");
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use wmall_chain::Interface;
+use wmall_chain::RpcFuzzHarness;
 use wmall_chain_runtime::Modules;
 use wmall_journal::sim::SimDisk;
 use wmall_journal::{Disk, Journal, Options, Record};
@@ -326,10 +326,10 @@ pub fn ledger(bytes: &[u8]) {
 
 /// Sends arbitrary bytes to a validator's RPC interface, which must always respond.
 pub fn rpc_calls(bytes: &[u8]) {
-    static VALIDATOR: OnceLock<(tempfile::TempDir, Interface)> = OnceLock::new();
+    static VALIDATOR: OnceLock<(tempfile::TempDir, RpcFuzzHarness)> = OnceLock::new();
     let (_, interface) = VALIDATOR.get_or_init(|| {
         let dir = tempfile::tempdir().expect("a folder");
-        let interface = Interface::new(dir.path(), &small_genesis()).expect("a validator");
+        let interface = RpcFuzzHarness::new(dir.path(), &small_genesis()).expect("a validator");
         (dir, interface)
     });
     interface.answer(bytes);

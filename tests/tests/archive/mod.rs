@@ -579,7 +579,10 @@ fn chain_stalls_on_archive_and_resumes() {
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.devnet("start", node, &[]);
     }
-    assert!(users.act() > stands_at, "the chain goes on by itself");
+    assert!(
+        users.submit_and_await_finality() > stands_at,
+        "the chain goes on by itself"
+    );
     assert_eq!(
         height(&cluster, "view"),
         view,

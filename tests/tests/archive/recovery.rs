@@ -34,7 +34,7 @@ fn pass_epochs(cluster: &Cluster) {
         });
     }
 
-    users.act();
+    users.submit_and_await_finality();
 }
 
 /// Crashes the archive writer during an upload, then kills the metadata leader and a data node. Another
@@ -53,7 +53,7 @@ fn crash_writer_during_upload(cluster: &Cluster, tails: &str) {
     wait_until("the writer has ended", LONG, || {
         // If another validator archived the block first, submit more until it is the writer's turn again.
         if height(cluster, "persisted_height") >= at {
-            at = users.act();
+            at = users.submit_and_await_finality();
         }
         crashing.has_exited()
     });

@@ -166,7 +166,7 @@ fn assert_false_receipts_are_detected(data: &str, scheme: &str) {
         cluster.run(&["events"]).contains("pieces_bad"),
         "somebody noticed"
     );
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 #[test]

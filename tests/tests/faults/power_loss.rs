@@ -573,7 +573,7 @@ fn data_node_runs_without_fallocate() {
         is_idle && disk["slots"].as_u64() > Some(400) && disk["dirty_groups"] == 0
     });
 
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
     assert!(
         disk.path()
             .join("disk/segments")

@@ -275,13 +275,13 @@ fn rolled_back_member_stops_and_others_continue() {
     }
 
     files.extend(cluster.put_files(3..4, 300_000, &[]));
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
     assert_no_panic(&cluster, &[&leader, other]);
 
     cluster.devnet("start", member, &["--wipe"]);
     cluster.devnet("kill", other, &[]);
     files.extend(cluster.put_files(4..5, 300_000, &[]));
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
     assert_no_panic(&cluster, &MEMBERS);
 }
 
@@ -398,7 +398,7 @@ fn new_member_catches_up_despite_damaged_snapshots() {
     }));
 
     cluster.devnet("kill", "metadata-1", &[]);
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 /// Without its snapshots, the member's purged log has no starting state. The member recovers
@@ -462,7 +462,7 @@ fn member_recovers_from_lost_snapshots_and_database() {
     // A data node counts as unresponsive until it has found the new leader.
     cluster.wait_heartbeats(1);
     files.extend(cluster.put_files(5..6, 300_000, &[]));
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
     assert_no_panic(&cluster, &MEMBERS);
 }
 
@@ -555,7 +555,7 @@ impl DiskRollback<'_> {
             .iter()
             .for_each(|n| cluster.devnet("start", n, &[]));
         assert_eq!(self.wait_until_stable(), all);
-        cluster.assert_deep(&self.files);
+        cluster.assert_files_pass_deep_verify(&self.files);
         let goes_on = start_count(&self.directory);
         assert!(
             goes_on > starts,
@@ -692,7 +692,7 @@ fn cloned_data_node_is_rejected_and_reported() {
         count_disk_copied_events(&cluster) == 1
     });
     cluster.wait_status("everything is stable", LONG, all_stable);
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
     let first = NodeProcess::run(
@@ -717,6 +717,6 @@ fn cloned_data_node_is_rejected_and_reported() {
             .as_array()
             .is_some_and(|all| all.iter().all(|finding| finding["muted"] == true))
     });
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
     drop(second);
 }

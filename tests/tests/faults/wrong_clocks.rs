@@ -12,7 +12,7 @@ use wmall_client::{Client, ClientConfig};
 use wmall_proto::health::health;
 use wmall_proto::status::ClusterStatus;
 use wmall_runtime::clock::now_ms;
-use wmall_tests::faketime::{Clocks, NO_OFFSET, is_installed, wmall_at};
+use wmall_tests::faketime::{Clocks, NO_OFFSET, is_installed, wmall_with_clock_offset};
 use wmall_tests::status::{all_stable, pieces};
 use wmall_tests::{Cluster, binary, bytes, wait_until, wmall, wmall_fails};
 
@@ -178,7 +178,7 @@ impl RetainedObjects {
 
         let more = cluster.put_files(seed..seed + 2, 300_000, &[]);
         wait_until_healthy(cluster);
-        cluster.assert_deep(&more);
+        cluster.assert_files_pass_deep_verify(&more);
         for name in ["trash/removed", "locked/x"] {
             cluster.run(&["verify", name, "--deep"]);
         }
@@ -329,7 +329,7 @@ fn data_node_clock_skew_loses_no_data() {
         .for_each(|node| clocks.restart(node));
     wait_until_healthy(&cluster);
     files.extend(cluster.put_files(7..8, 400_000, &[]));
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 fn leader_name_matches(status: &Value, predicate: impl Fn(&Value) -> bool) -> bool {
@@ -383,7 +383,7 @@ fn member_clock_skew_keeps_access_and_revocation() {
     check_future_certificate_is_revoked(&cluster, &clocks, &carol);
     check_member_replaces_future_certificate(&cluster, &clocks);
     wait_until_healthy(&cluster);
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 /// A user's certificate is renewed while the issuer's clock is 20 minutes ahead, so its issue time is in the
@@ -402,7 +402,7 @@ fn check_future_certificate_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
         "cluster", "issue", "--dir", &net, "--role", "client", "--name", "carol", "--out",
         &identity,
     ];
-    let issued = wmall_at("-150m", &[&issue[..], &["--lifetime", "200m"]].concat());
+    let issued = wmall_with_clock_offset("-150m", &[&issue[..], &["--lifetime", "200m"]].concat());
     assert!(
         issued.status.success(),
         "{}",
@@ -495,7 +495,7 @@ fn upload_during_election_waits_for_cluster_time() {
     let file = cluster.write("in", b"content");
     let config = cluster.config();
     let upload = std::thread::spawn(move || {
-        wmall_at("+3h", &["--config", &config, "put", &file, "before/file"])
+        wmall_with_clock_offset("+3h", &["--config", &config, "put", &file, "before/file"])
     });
     std::thread::sleep(SKEW_DURATION);
 

@@ -162,5 +162,5 @@ fn status_metrics_and_events_match_disk_contents() {
 
     files.retain(|(cid, _)| cluster.json_any(&["file", "show", cid]) != Value::Null);
     assert_eq!(files.len(), 7);
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }

@@ -27,7 +27,7 @@ fn sign_in_links(cluster: &Cluster) -> Vec<String> {
 #[ignore = "test-all: needs script and curl"]
 fn dashboard_matches_cli_and_enforces_access() {
     let cluster = Cluster::up_with(&["--data", "4", "--validators", "4"]);
-    let height = ChainUsers::of(&cluster).act();
+    let height = ChainUsers::of(&cluster).submit_and_await_finality();
     cluster.run(&["bucket", "create", "b"]);
     let file = cluster.write("file", &bytes(1, 300_000));
     let cid = cluster.put(
@@ -260,7 +260,7 @@ fn dashboard_matches_cli_and_enforces_access() {
 #[ignore = "test-all: needs Chromium"]
 fn browser_shows_node_failure_without_reload() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--validators", "4"]);
-    wmall_tests::chain::ChainUsers::of(&cluster).act();
+    wmall_tests::chain::ChainUsers::of(&cluster).submit_and_await_finality();
     cluster.reconfigure("metadata-1", |config| {
         config.insert("suspect_after".into(), "1s".into());
     });

@@ -169,7 +169,7 @@ fn findings_are_reported_until_resolved() {
 
     wait_until("it is healthy again", LONG, || is_healthy(&cluster));
     check_reload_reverts_overrides(&cluster);
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 /// An operator overrides settings of running processes, and reloading the configuration files reverts them.

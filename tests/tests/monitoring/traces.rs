@@ -225,7 +225,7 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
         "log=info",
         &format!("traces.collector={}", second.address()),
     ]);
-    wmall_tests::chain::ChainUsers::of(&cluster).act();
+    wmall_tests::chain::ChainUsers::of(&cluster).submit_and_await_finality();
     let is_archiving = |span: &Span| span.process == "validator-1" && span.name == "archive";
     wait_until("archiving is traced", LONG, || {
         second.spans().iter().any(is_archiving)

@@ -252,7 +252,7 @@ impl HostnameCluster {
     fn renumber(&mut self, name: &str, host: usize) {
         let node = self.nodes.get_mut(name).unwrap();
         node.host = host;
-        self.bridge.renumber(node.machine, host);
+        self.bridge.reassign_addresses(node.machine, host);
         self.write_hosts("");
     }
 

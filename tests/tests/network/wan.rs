@@ -24,7 +24,7 @@ fn start_sites(quality: LinkQuality) -> Option<Sites> {
 
 #[track_caller]
 fn assert_reads(sites: &Sites, site: usize, name: &str, content: &[u8]) {
-    let output = sites.attempt(site, &format!("-q get files/{name} -O -"));
+    let output = sites.try_run(site, &format!("-q get files/{name} -O -"));
     assert!(
         output.stdout == content,
         "{}",
@@ -166,7 +166,7 @@ fn broken_link_to_leader_is_bypassed_and_reported() {
         (format!("metadata-{third}"), 5),
         (format!("validator-{cut}"), 0),
     ] {
-        let output = sites.attempt(third, &format!("node ok-to-stop {node}"));
+        let output = sites.try_run(third, &format!("node ok-to-stop {node}"));
         assert_eq!(output.status.code(), Some(code), "{node}: {output:?}");
     }
 
@@ -181,7 +181,7 @@ fn broken_link_to_leader_is_bypassed_and_reported() {
 
     // A forwarded call has the caller's rights, and not the follower's.
     let reader = |command: &str| {
-        sites.attempt(
+        sites.try_run(
             cut,
             &format!("--config reader/client.toml --timeout 5s {command}"),
         )
@@ -225,7 +225,7 @@ fn worst_network_survives_large_commit_and_site_loss() {
     let lost = ["metadata", "data", "validator"].map(|role| format!("{role}-{leader}"));
     lost.iter().for_each(|node| sites.kill(node));
     wait_until("another member leads", LIMIT, || {
-        sites.attempt(follower, "bucket ls").status.success()
+        sites.try_run(follower, "bucket ls").status.success()
     });
 
     let content = sites.random_file("large", 12 * MIB);
@@ -270,13 +270,13 @@ fn reads_are_current_after_each_partition() {
         let content = sites.random_file("value", 100);
         wait_until("the majority writes", LIMIT, || {
             sites
-                .attempt(second, "put value files/value")
+                .try_run(second, "put value files/value")
                 .status
                 .success()
         });
 
         // A deposed leader still believes that it leads.
-        let read = sites.attempt(leader, "-q --timeout 3s get files/value -O -");
+        let read = sites.try_run(leader, "-q --timeout 3s get files/value -O -");
         assert!(
             !read.status.success() || read.stdout == content,
             "round {round} read an old value"

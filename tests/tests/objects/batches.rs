@@ -110,11 +110,16 @@ async fn small_files_are_batched_and_fail_individually() {
     cluster.run(&["bucket", "create", "b"]);
     round_trip(&connect(&cluster.config()).await, "b/old-", 0..100).await;
     for call in ["write_batch", "put_batch", "read_batch"] {
-        assert_eq!(cluster.calls(call), 0, "{call} below its feature level");
+        assert_eq!(
+            cluster.successful_call_count(call),
+            0,
+            "{call} below its feature level"
+        );
     }
 
     cluster.run(&["upgrade", "finalize"]);
-    let singles = || ["commit", "put", "read", "read_piece"].map(|call| cluster.calls(call));
+    let singles =
+        || ["commit", "put", "read", "read_piece"].map(|call| cluster.successful_call_count(call));
     let client = connect(&cluster.config()).await;
     let before = singles();
     round_trip(&client, "b/new-", 100..1100).await;
@@ -125,17 +130,17 @@ async fn small_files_are_batched_and_fail_individually() {
             after - before
         );
     }
-    assert!((1..250).contains(&cluster.calls("write_batch")));
+    assert!((1..250).contains(&cluster.successful_call_count("write_batch")));
 
     each_item_has_its_own_result(&cluster).await;
 
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
     cluster.run(&["bucket", "create", "coded", "--pool", "rs"]);
-    let before = ["put", "read_batch"].map(|call| cluster.calls(call));
+    let before = ["put", "read_batch"].map(|call| cluster.successful_call_count(call));
     round_trip(&client, "coded/", 0..300).await;
     // Without batches, there are 900 puts. The number of single reads depends on hedging.
-    assert!(cluster.calls("put") - before[0] < 450);
-    assert!(cluster.calls("read_batch") > before[1]);
+    assert!(cluster.successful_call_count("put") - before[0] < 450);
+    assert!(cluster.successful_call_count("read_batch") > before[1]);
 
     // Items fail over individually when a node hangs or sends wrong bytes.
     cluster.signal("data-1", Signal::STOP);

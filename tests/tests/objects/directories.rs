@@ -183,14 +183,14 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
         ])
     );
 
-    let puts = cluster.calls("put");
-    let reads = cluster.calls("read_piece");
+    let puts = cluster.successful_call_count("put");
+    let reads = cluster.successful_call_count("read_piece");
     assert_eq!(
         counts(&cluster.json(&["sync", source, "b/t/", "--delete"])),
         [3, 5, 1, 0, 0]
     );
     assert!(
-        cluster.calls("put") - puts <= 3 * 5,
+        cluster.successful_call_count("put") - puts <= 3 * 5,
         "two small files, two chunks and a manifest block"
     );
 
@@ -199,7 +199,7 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
         [3, 5, 1, 0, 0]
     );
     assert!(
-        cluster.calls("read_piece") - reads < 12,
+        cluster.successful_call_count("read_piece") - reads < 12,
         "the file's first 12 chunks were downloaded again"
     );
     assert!(read_tree(copy) == read_tree(source));

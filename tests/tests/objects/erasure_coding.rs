@@ -36,7 +36,7 @@ fn corrupt_segments(cluster: &Cluster, node: &str, step: usize) {
 /// Starts six data nodes, just enough for `rs:4+2`. The devnet then creates a replicated and an erasure-coded
 /// pool.
 fn six_nodes() -> Cluster {
-    Cluster::up_exactly(&[], &["--metadata", "1", "--data", "6", "--pgs", "64"])
+    Cluster::up_without_defaults(&[], &["--metadata", "1", "--data", "6", "--pgs", "64"])
 }
 
 #[test]

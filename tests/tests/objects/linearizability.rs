@@ -419,7 +419,7 @@ impl ClusterUnderTest {
                 let Self::Namespaces(cluster) = self else {
                     panic!("they can't be cut off")
                 };
-                cluster.cut(&leader, cut);
+                cluster.partition_node(&leader, cut);
                 wait_until("another member leads", LONG, || cluster.leader() != leader);
                 wait(500);
                 cluster.heal();

@@ -212,7 +212,7 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
     });
 
     assert!(
-        Some(users.act()) > waiting["height"].as_u64(),
+        Some(users.submit_and_await_finality()) > waiting["height"].as_u64(),
         "the chain goes on by itself"
     );
     let blocks = waiting["height"].clone();

@@ -81,7 +81,7 @@ fn drain_and_reweight_under_load_fail_no_client() {
     // Stopping the drained node affects nothing.
     cluster.devnet("stop", "data-4", &[]);
     cluster.wait_status("everything is stable without it", LONG, all_stable);
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 
     cluster.devnet("start", "data-4", &[]);
     cluster.run(&["node", "undrain", "data-4"]);

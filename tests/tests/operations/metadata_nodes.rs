@@ -437,7 +437,7 @@ fn lost_majority_is_recovered_from_survivor() {
         s["chunks"]["stable"] != 0 && s["chunks"]["unavailable"] == 0 && s["chunks"]["lost"] == 0
     });
     cluster.run(&["meta", "allow-deletion"]);
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 #[test]

@@ -209,7 +209,7 @@ fn soak_health_reports_a_validator_of_0_2_0_on_a_new_chain() {
         health.to_string().contains("VALIDATOR_OUTDATED")
     });
 
-    ChainUsers::of(cluster).act();
+    ChainUsers::of(cluster).submit_and_await_finality();
     cluster.devnet("stop", "validator-4", &[]);
     cluster.devnet("start", "validator-4", &["--wipe"]);
     wait_for_protocol(cluster, NEWEST_PROTOCOL);

@@ -101,7 +101,7 @@ fn read_and_extend_the_store(cluster: &Cluster) {
         "her scope still limits her"
     );
 
-    cluster.assert_deep(&cluster.put_files(0..2, 100_000, &["--pool", "rs-2-1"]));
+    cluster.assert_files_pass_deep_verify(&cluster.put_files(0..2, 100_000, &["--pool", "rs-2-1"]));
 }
 
 fn read_and_extend_the_chain(cluster: &Cluster) {
@@ -268,7 +268,7 @@ fn released_interfaces_still_exist() {
     ));
     cluster.put_files(0..1, 1000, &[]);
     // Some metrics appear only after their first event.
-    ChainUsers::of(&cluster).act();
+    ChainUsers::of(&cluster).submit_and_await_finality();
 
     let offered = surface(&cluster);
     if let Ok(file) = std::env::var("WMALL_RECORD") {

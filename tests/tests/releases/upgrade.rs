@@ -132,7 +132,7 @@ fn run_load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
         assert!(std::fs::read(&out).unwrap() == bytes(files, 300_000));
         std::fs::remove_file(out).unwrap();
 
-        users.act();
+        users.submit_and_await_finality();
         files += 1;
         rounds.store(files, Ordering::Relaxed);
     }

@@ -70,7 +70,7 @@ fn dead_nodes_are_replaced_one_after_another() {
         cluster.wait_status("nothing is on the dead node", LONG, |s| {
             slots(s, gone) == 0 && all_stable(s)
         });
-        cluster.assert_deep(&files);
+        cluster.assert_files_pass_deep_verify(&files);
     }
 
     wait_until("the events tell of it", LONG, || {
@@ -96,7 +96,7 @@ fn dead_nodes_are_replaced_one_after_another() {
     cluster.wait_status("it is used again", LONG, |s| {
         slots(s, "data-2") >= 145 && all_stable(s)
     });
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn backfill_resumes_after_every_crash() {
     cluster.wait_status("all of it is made anew", LONG, |s| {
         slots(s, "data-1") == 0 && all_stable(s)
     });
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 /// Losing over a quarter of the disks, or two whole zones, at the same time suggests a network partition
@@ -283,5 +283,5 @@ fn mass_outage_halts_repair_unless_overridden() {
     cluster.wait_status("both are replaced", LONG, |s| {
         slots(s, "data-1") + slots(s, "data-3") == 0 && all_stable(s)
     });
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }

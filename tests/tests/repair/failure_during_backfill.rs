@@ -49,7 +49,7 @@ fn kill_second_node_during_rebuild(percent: u64) {
         assert_eq!(chunks(&status, &["lost"]), 0, "{status}");
         slots(&status, "data-1") + slots(&status, "data-2") == 0 && all_stable(&status)
     });
-    cluster.assert_deep(&files);
+    cluster.assert_files_pass_deep_verify(&files);
 }
 
 #[test]

@@ -114,7 +114,7 @@ fn hostile_user_fails_no_honest_call() {
         late.close().await;
         drop(held);
 
-        let held = hostile.claim_headers(&leader, 500).await;
+        let held = hostile.send_unfinished_headers(&leader, 500).await;
         honest.put_and_get("claimed headers", 2, 3 << 20).await;
         drop(held);
 
@@ -150,7 +150,7 @@ fn hostile_user_fails_no_honest_call() {
             64,
         );
         honest.put_and_get("a flood of calls", 3, 3 << 20).await;
-        let (answered, busy) = held.answered();
+        let (answered, busy) = held.response_and_busy_counts();
         println!("the flood had {answered} answers, {busy} of them busy");
         assert!(answered > 0);
 

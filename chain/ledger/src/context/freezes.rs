@@ -4,9 +4,9 @@ use super::Context;
 use super::governance::{MEMBERS_MODULE, RECOVERY_MODULE, SYSTEM_MODULES};
 use crate::accrual;
 use crate::fault::Fault;
-use crate::freeze::{self, FREEZES, FROZEN_CLAIMS, Freeze, SUSPENDED};
+use crate::freeze::{self, ASSETS_OF_FROZEN_ISSUERS, FREEZES, Freeze, SUSPENDED};
 use crate::ids::AccountId;
-use crate::module_account::{Intake, mark_key};
+use crate::module_account::{AcceptedPayments, module_account_key};
 use crate::money;
 
 impl Context<'_, '_> {
@@ -17,7 +17,7 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the module is `members` or `recovery`.
     pub fn set_suspended(&mut self, account: &AccountId, is_suspended: bool) -> Result<(), Fault> {
-        self.checked_step(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
+        self.charge_and_authorize(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
 
         // Never suspend the council's account, because nobody could lift that suspension.
         if self.is_suspended(account) != is_suspended && *account != crate::genesis::council() {
@@ -41,7 +41,7 @@ impl Context<'_, '_> {
         if freeze::is_frozen(self.state, account) {
             self.state.put(&FREEZES, account, &freeze);
             if let Some(asset) = freeze.claims {
-                self.state.put(&FROZEN_CLAIMS, &asset, &());
+                self.state.put(&ASSETS_OF_FROZEN_ISSUERS, &asset, &());
             }
         }
         Ok(())
@@ -59,7 +59,7 @@ impl Context<'_, '_> {
         if let Some(freeze) = self.state.get(&FREEZES, account) {
             self.state.remove(FREEZES.key(account));
             if let Some(asset) = freeze.claims {
-                self.state.remove(FROZEN_CLAIMS.key(&asset));
+                self.state.remove(ASSETS_OF_FROZEN_ISSUERS.key(&asset));
             }
             self.resume_postponed(0);
         }
@@ -73,12 +73,19 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the caller is that module or a system module.
     #[doc(hidden)]
-    pub fn mark_account(&mut self, module: u16, name: &str, intake: Intake) -> Result<(), Fault> {
-        self.checked_step(|this| this.module == module || SYSTEM_MODULES.contains(&this.module))?;
+    pub fn register_module_account(
+        &mut self,
+        module: u16,
+        name: &str,
+        intake: AcceptedPayments,
+    ) -> Result<(), Fault> {
+        self.charge_and_authorize(|this| {
+            this.module == module || SYSTEM_MODULES.contains(&this.module)
+        })?;
 
         let account = money::pot(module, name);
         accrual::stop_earning(self.state, self.time, &account);
-        self.state.write(mark_key(&account), &intake);
+        self.state.write(module_account_key(&account), &intake);
         Ok(())
     }
 }

@@ -1,13 +1,15 @@
 //! The calls with which a module reads and changes balances and assets.
 
-use super::{Authority, Context, READ_WORK, STEP_WORK};
+use super::{Authority, Context, WORK_PER_LEDGER_OPERATION, WORK_PER_READ};
 use crate::account::Holding;
-use crate::asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, RECLAIMERS, SYMBOLS, is_symbol};
+use crate::asset::{
+    ASSET_TERMS, Asset, AssetTerms, FROZEN, RECLAIMING_MODULE_BY_ASSET, SYMBOLS, is_symbol,
+};
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::freeze;
 use crate::ids::{AccountId, AssetId};
-use crate::module_account::{Intake, intake};
+use crate::module_account::{AcceptedPayments, accepted_payments};
 use crate::money::{self, MoneyError};
 use crate::rules::Rule;
 use crate::{accrual, keys};
@@ -19,7 +21,7 @@ const RESERVE_MODULE: u16 = 10;
 impl Context<'_, '_> {
     /// Returns an account's holding of an asset, with a zero balance if it never held any.
     pub fn holding(&self, account: &AccountId, asset: AssetId) -> Holding {
-        self.charge(READ_WORK);
+        self.charge(WORK_PER_READ);
         money::holding(self.state, account, asset)
     }
 
@@ -44,7 +46,7 @@ impl Context<'_, '_> {
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
-        self.checked_step(|this| this.acts_for(from))?;
+        self.charge_and_authorize(|this| this.acts_for(from))?;
         self.check_not_frozen(from, asset)?;
         // When a module pays from its own account, it has already checked the recipient while
         // arranging the payment.
@@ -62,10 +64,11 @@ impl Context<'_, '_> {
         decimals: u8,
         issuer: AccountId,
     ) -> Option<AssetId> {
-        self.charge(STEP_WORK).then_some(())?;
+        self.charge(WORK_PER_LEDGER_OPERATION).then_some(())?;
 
-        let next: u32 = self.state.read(&keys::asset_count()).unwrap_or(0);
-        self.state.write(keys::asset_count(), &next.checked_add(1)?);
+        let next: u32 = self.state.read(&keys::asset_count_key()).unwrap_or(0);
+        self.state
+            .write(keys::asset_count_key(), &next.checked_add(1)?);
         self.state.write(
             keys::asset(AssetId(next)),
             &Asset {
@@ -98,7 +101,7 @@ impl Context<'_, '_> {
             return Err(Fault::AboveCap.into());
         }
 
-        accrual::before_move(
+        accrual::accrue_before_balance_change(
             self.state,
             self.protocol,
             self.time,
@@ -126,9 +129,9 @@ impl Context<'_, '_> {
     /// - [`MoneyError::UnknownAsset`] if `units` is 0 and the asset does not exist.
     /// - [`MoneyError::Denied`] if the module does not act for `from`, or `from` is frozen.
     pub fn burn(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
-        self.checked_step(|this| this.acts_for(from))?;
+        self.charge_and_authorize(|this| this.acts_for(from))?;
         self.check_not_frozen(from, asset)?;
-        self.destroy(from, asset, units)
+        self.burn_units(from, asset, units)
     }
 
     /// Lets the module [reclaim](Self::reclaim) the units of a new asset that one of its own accounts issues.
@@ -138,8 +141,9 @@ impl Context<'_, '_> {
     /// [`Fault::Forbidden`] if the issuer is another account, or the asset has a supply.
     pub fn allow_reclaim(&mut self, asset: AssetId) -> Result<(), MoneyError> {
         let known = self.require_issuer(asset)?;
-        self.checked_step(|this| known.supply == 0 && this.pots.contains(&known.issuer))?;
-        self.state.put(&RECLAIMERS, &asset, &self.module);
+        self.charge_and_authorize(|this| known.supply == 0 && this.pots.contains(&known.issuer))?;
+        self.state
+            .put(&RECLAIMING_MODULE_BY_ASSET, &asset, &self.module);
         Ok(())
     }
 
@@ -158,14 +162,21 @@ impl Context<'_, '_> {
         if self.is_active(Rule::AttestationCorrections) && self.module == RESERVE_MODULE {
             self.require_issuer(asset)?;
         } else {
-            self.checked_step(|this| this.state.get(&RECLAIMERS, &asset) == Some(this.module))?;
+            self.charge_and_authorize(|this| {
+                this.state.get(&RECLAIMING_MODULE_BY_ASSET, &asset) == Some(this.module)
+            })?;
         }
-        self.destroy(from, asset, units)
+        self.burn_units(from, asset, units)
     }
 
     /// Burns units. The caller has checked that it may debit `from`.
-    fn destroy(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
-        accrual::before_move(
+    fn burn_units(
+        &mut self,
+        from: &AccountId,
+        asset: AssetId,
+        units: u64,
+    ) -> Result<(), MoneyError> {
+        accrual::accrue_before_balance_change(
             self.state,
             self.protocol,
             self.time,
@@ -176,7 +187,7 @@ impl Context<'_, '_> {
         );
 
         let taken = money::debit(self.state, from, from, asset, units, Some(&self.id));
-        self.record_reason(taken)?;
+        self.record_failure_reason(taken)?;
         money::change_supply(self.state, asset, |supply| supply.checked_sub(units))?;
 
         self.emit_ledger_event(&LedgerEvent::Burn {
@@ -198,7 +209,7 @@ impl Context<'_, '_> {
         let known = self.require_issuer(asset)?;
         let is_new = known.supply == 0 || matches!(self.authority, Authority::Genesis);
         let binds_holders = terms.cap.is_some() || terms.freezable;
-        self.checked_step(|this| {
+        self.charge_and_authorize(|this| {
             this.state.get(&ASSET_TERMS, &asset).is_none() && (is_new || !binds_holders)
         })?;
 
@@ -242,7 +253,7 @@ impl Context<'_, '_> {
         frozen: bool,
     ) -> Result<(), MoneyError> {
         self.require_issuer(asset)?;
-        self.checked_step(|this| this.is_freezable(asset))?;
+        self.charge_and_authorize(|this| this.is_freezable(asset))?;
 
         let key = FROZEN.key(&(asset, account.prefix()));
         if frozen {
@@ -259,7 +270,7 @@ impl Context<'_, '_> {
             .state
             .read(&keys::asset(asset))
             .ok_or(MoneyError::UnknownAsset(asset))?;
-        self.checked_step(|this| this.acts_for(&known.issuer))?;
+        self.charge_and_authorize(|this| this.acts_for(&known.issuer))?;
         Ok(known)
     }
 
@@ -275,7 +286,7 @@ impl Context<'_, '_> {
     /// works even if the merchant behind the asset is frozen, because the units do not change
     /// owner. Internal and unstable.
     #[doc(hidden)]
-    pub fn give_back(
+    pub fn return_to_owner(
         &mut self,
         pot: &AccountId,
         owner: &AccountId,
@@ -286,7 +297,7 @@ impl Context<'_, '_> {
             return self.transfer((pot, owner), asset, units);
         }
 
-        self.checked_step(|this| this.pots.contains(pot))?;
+        self.charge_and_authorize(|this| this.pots.contains(pot))?;
         self.move_units(*pot, *owner, asset, units)
     }
 
@@ -319,8 +330,8 @@ impl Context<'_, '_> {
     pub fn check_account(&self, id: &AccountId) -> Result<(), Fault> {
         self.check_not_reserved(id)?;
 
-        let is_closed =
-            self.is_active(Rule::ModuleAccounts) && intake(self.state, id) == Some(Intake::Booked);
+        let is_closed = self.is_active(Rule::ModuleAccounts)
+            && accepted_payments(self.state, id) == Some(AcceptedPayments::Booked);
         if is_closed {
             Err(Fault::ModuleAccount)
         } else {
@@ -359,13 +370,13 @@ impl Context<'_, '_> {
     ) -> Result<(), MoneyError> {
         self.check_not_reserved(&to)?;
         if self.state.read::<Asset>(&keys::asset(asset)).is_none() {
-            return self.record_reason(Err(MoneyError::UnknownAsset(asset)));
+            return self.record_failure_reason(Err(MoneyError::UnknownAsset(asset)));
         }
 
         if self.is_active(Rule::IdleModuleAccounts) && self.pots.contains(&to) {
-            accrual::exclude(self.state, self.time, &to, asset);
+            accrual::exclude_from_income(self.state, self.time, &to, asset);
         }
-        accrual::before_move(
+        accrual::accrue_before_balance_change(
             self.state,
             self.protocol,
             self.time,
@@ -376,7 +387,7 @@ impl Context<'_, '_> {
         );
 
         let taken = money::debit(self.state, &from, &to, asset, units, Some(&self.id));
-        self.record_reason(taken)?;
+        self.record_failure_reason(taken)?;
         money::credit(self.state, &to, &from, asset, units, Some(&self.id))?;
 
         self.emit_ledger_event(&LedgerEvent::Transfer {

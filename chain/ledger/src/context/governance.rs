@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use wmall_rbft::{Epoch, Nonce, PublicKey, ValidatorSet};
 
-use super::{Authority, Context, READ_WORK};
+use super::{Authority, Context, WORK_PER_READ};
 use crate::account::RETIRED_KEYS;
 use crate::account::{Account, BadKeys};
 use crate::fault::Fault;
@@ -33,7 +33,9 @@ impl Context<'_, '_> {
     /// Charges `STEP_WORK`, and checks that the caller is a system module or `gov`. For any other
     /// module, the transaction fails and is rolled back, even if this error is ignored.
     fn require_governance(&mut self) -> Result<(), Fault> {
-        self.checked_step(|this| SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE)
+        self.charge_and_authorize(|this| {
+            SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE
+        })
     }
 
     /// Requests a new epoch with the same validators, in which the next protocol version is in force. The caller
@@ -63,8 +65,8 @@ impl Context<'_, '_> {
         if self.is_active(Rule::NamedChainParameters) {
             let pending = self
                 .state
-                .read(&keys::next_parameters())
-                .unwrap_or_else(|| Parameters::of(self.state));
+                .read(&keys::next_parameters_key())
+                .unwrap_or_else(|| Parameters::load(self.state));
             if let Some(next) = pending.with_all(&changes) {
                 return self.change_parameters(&next).map_err(|why| why.to_string());
             }
@@ -73,7 +75,7 @@ impl Context<'_, '_> {
         for (name, value) in &changes {
             ModuleParameter::check(self.parameters, self.protocol, name, *value)?;
         }
-        protocol::merge(self.state, &NEXT_MODULE_PARAMETERS, changes);
+        protocol::merge_parameter_values(self.state, &NEXT_MODULE_PARAMETERS, changes);
         Ok(())
     }
 
@@ -83,7 +85,7 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless this is a system module or `members`.
     pub fn set_permit(&mut self, account: &AccountId, permitted: bool) -> Result<(), Fault> {
-        self.checked_step(|this| {
+        self.charge_and_authorize(|this| {
             SYSTEM_MODULES.contains(&this.module) || this.module == MEMBERS_MODULE
         })?;
         if permitted {
@@ -112,8 +114,8 @@ impl Context<'_, '_> {
 
     /// Returns the current validators and any pending change.
     pub fn seats(&self) -> Seats {
-        self.charge(READ_WORK);
-        Seats::of(self.state)
+        self.charge(WORK_PER_READ);
+        Seats::load(self.state)
     }
 
     /// Returns the validator set of the current epoch or one of the seven before it, and otherwise `None`.
@@ -131,12 +133,12 @@ impl Context<'_, '_> {
         let _ = self.require_governance();
 
         let mut seats = self.seats();
-        self.record_reason(seats.request_change(NextSeats {
+        self.record_failure_reason(seats.request_change(NextSeats {
             asked: self.sequence,
             keys,
             rejoined: Vec::new(),
         }))?;
-        self.state.write(keys::seats(), &seats);
+        self.state.write(keys::seats_key(), &seats);
         Ok(())
     }
 
@@ -157,9 +159,9 @@ impl Context<'_, '_> {
             keys,
             rejoined: vec![(key, nonce)],
         })?;
-        seats.rejoin(self.time)?;
+        seats.record_rejoin(self.time)?;
 
-        self.state.write(keys::seats(), &seats);
+        self.state.write(keys::seats_key(), &seats);
         Ok(())
     }
 
@@ -171,8 +173,8 @@ impl Context<'_, '_> {
     /// asset that does not exist.
     pub fn change_parameters(&mut self, next: &Parameters) -> Result<(), BadParameters> {
         let _ = self.require_governance();
-        self.record_reason(Parameters::of(self.state).check_next(next, self.state))?;
-        self.state.write(keys::next_parameters(), next);
+        self.record_failure_reason(Parameters::load(self.state).check_change_to(next, self.state))?;
+        self.state.write(keys::next_parameters_key(), next);
         Ok(())
     }
 
@@ -180,7 +182,7 @@ impl Context<'_, '_> {
     pub fn set_address(&mut self, key: &PublicKey, address: &String) -> bool {
         let is_accepted = self.require_governance().is_ok() && is_address(address);
         if is_accepted {
-            self.state.write(keys::address(key), address);
+            self.state.write(keys::validator_address_key(key), address);
         }
         is_accepted
     }
@@ -196,13 +198,13 @@ impl Context<'_, '_> {
         keys: Vec<PublicKey>,
         threshold: u8,
     ) -> Result<(), BadKeys> {
-        self.checked_step(|this| this.module == EQUITY_MODULE)
+        self.charge_and_authorize(|this| this.module == EQUITY_MODULE)
             .map_err(|_| BadKeys)?;
 
         let id = pot(self.module, name);
         let mut account = match self.state.read(&keys::account(&id)) {
             Some(known) => known,
-            None => Account::shared(id, keys.clone(), threshold)?,
+            None => Account::with_id_and_keys(id, keys.clone(), threshold)?,
         };
 
         account.set_keys(keys, threshold)?;
@@ -243,12 +245,12 @@ impl Context<'_, '_> {
     ///
     /// Returns [`BadKeys`] unless the module is `recovery`.
     pub fn replace_key(&mut self, id: &AccountId, key: PublicKey) -> Result<(), BadKeys> {
-        self.checked_step(|this| this.module == RECOVERY_MODULE)
+        self.charge_and_authorize(|this| this.module == RECOVERY_MODULE)
             .map_err(|_| BadKeys)?;
 
         let mut account = self
             .account(id)
-            .map_or_else(|| Account::shared(*id, vec![key], 1), Ok)?;
+            .map_or_else(|| Account::with_id_and_keys(*id, vec![key], 1), Ok)?;
         self.retire_keys(&account, &[key]);
         account.set_keys(vec![key], 1)?;
         self.state.write(keys::account(id), &account);
@@ -295,7 +297,9 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the module is `members`.
     pub fn grant_allowance(&mut self, account: &AccountId, units: u64) -> Result<u64, Fault> {
-        self.checked_step(|this| this.module == MEMBERS_MODULE)?;
-        Ok(crate::allowance::raise(self.state, account, units))
+        self.charge_and_authorize(|this| this.module == MEMBERS_MODULE)?;
+        Ok(crate::allowance::raise_allowance_to(
+            self.state, account, units,
+        ))
     }
 }

@@ -3,14 +3,14 @@
 
 use wmall_rbft::Time;
 
-use super::{Context, STEP_WORK};
+use super::{Context, WORK_PER_LEDGER_OPERATION};
 use crate::codec::encode;
 use crate::due;
 use crate::due::Priority;
 use crate::events::{HoldState, LedgerEvent};
 use crate::fault::Fault;
-use crate::hold::HOLDS_ACCOUNT;
-use crate::hold::{HOLDS, Hold, HoldTerms, LAST_HOLD, held};
+use crate::hold::HOLDS_ACCOUNT_NAME;
+use crate::hold::{HOLDS, Hold, HoldTerms, LAST_HOLD_ID, held};
 use crate::money::MoneyError;
 use crate::rules::Rule;
 use crate::table::Position;
@@ -23,15 +23,15 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::transfer`] from the payer to the payee.
     pub fn place_hold(&mut self, terms: HoldTerms) -> Result<u64, MoneyError> {
-        self.charge(2 * STEP_WORK);
+        self.charge(2 * WORK_PER_LEDGER_OPERATION);
         self.check_recipient(&terms.payee)?;
 
-        let holds = self.payee(0, HOLDS_ACCOUNT);
+        let holds = self.payable_module_account(0, HOLDS_ACCOUNT_NAME);
         self.transfer((&terms.payer, &holds), terms.asset, terms.units)?;
 
         let id = self
             .state
-            .get(&LAST_HOLD, &())
+            .get(&LAST_HOLD_ID, &())
             .unwrap_or(0)
             .saturating_add(1);
         let expiry = self
@@ -50,7 +50,7 @@ impl Context<'_, '_> {
             self.appoint(terms.payee);
         }
 
-        self.state.put(&LAST_HOLD, &(), &id);
+        self.state.put(&LAST_HOLD_ID, &(), &id);
         self.state.put(
             &HOLDS,
             &Position(id.into()),
@@ -76,10 +76,10 @@ impl Context<'_, '_> {
     /// [`Fault::UnknownHold`] if the module has no such hold, or the hold has expired but is not
     /// yet released.
     pub fn hold(&self, id: u64) -> Result<HoldTerms, Fault> {
-        self.own_hold(id).map(|hold| hold.terms)
+        self.open_hold_of_this_module(id).map(|hold| hold.terms)
     }
 
-    fn own_hold(&self, id: u64) -> Result<Hold, Fault> {
+    fn open_hold_of_this_module(&self, id: u64) -> Result<Hold, Fault> {
         let hold = self.get(&HOLDS, &Position(id.into()));
         hold.filter(|hold| hold.module == self.module && self.time.0 < hold.terms.until_ms)
             .ok_or(Fault::UnknownHold)
@@ -92,7 +92,7 @@ impl Context<'_, '_> {
     /// [`MoneyError::TooLittle`] if the hold has fewer units, [`Fault::Frozen`] if the payer is frozen, or as
     /// [`Self::hold`].
     pub fn capture(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
-        let hold = self.own_hold(id)?;
+        let hold = self.open_hold_of_this_module(id)?;
         self.check_not_frozen(&hold.terms.payer, hold.terms.asset)?;
         self.close_hold(id, hold, HoldState::Captured, units)
     }
@@ -103,8 +103,8 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::capture`].
     pub fn capture_part(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
-        self.checked_step(|this| this.is_active(Rule::PartialCaptures))?;
-        let mut hold = self.own_hold(id)?;
+        self.charge_and_authorize(|this| this.is_active(Rule::PartialCaptures))?;
+        let mut hold = self.open_hold_of_this_module(id)?;
         let HoldTerms {
             payer,
             payee,
@@ -129,7 +129,7 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::hold`].
     pub fn void(&mut self, id: u64) -> Result<(), MoneyError> {
-        self.close_hold(id, self.own_hold(id)?, HoldState::Voided, 0)
+        self.close_hold(id, self.open_hold_of_this_module(id)?, HoldState::Voided, 0)
     }
 
     /// Closes an expired hold and refunds its payer. Runs as a scheduled action of the ledger.
@@ -147,7 +147,7 @@ impl Context<'_, '_> {
         state: HoldState,
         paid: u64,
     ) -> Result<(), MoneyError> {
-        self.charge(3 * STEP_WORK)
+        self.charge(3 * WORK_PER_LEDGER_OPERATION)
             .then_some(())
             .ok_or(Fault::OutOfWork)?;
 
@@ -158,11 +158,12 @@ impl Context<'_, '_> {
             units,
             ..
         } = hold.terms;
-        let rest = self.record_reason(units.checked_sub(paid).ok_or(MoneyError::TooLittle {
-            asset,
-            has: units,
-            wanted: paid,
-        }))?;
+        let rest =
+            self.record_failure_reason(units.checked_sub(paid).ok_or(MoneyError::TooLittle {
+                asset,
+                has: units,
+                wanted: paid,
+            }))?;
 
         for (to, units) in [(payee, paid), (payer, rest)]
             .into_iter()

@@ -17,7 +17,7 @@ impl Context<'_, '_> {
     /// [`Fault::Forbidden`] if there is a stream, the asset has a supply, or the module does not act for its issuer.
     pub fn open_stream(&mut self, asset: AssetId, idle: &[AccountId]) -> Result<(), MoneyError> {
         let supply = self.require_issuer(asset)?.supply;
-        self.checked_step(|this| {
+        self.charge_and_authorize(|this| {
             this.is_active(Rule::Dividends) && supply == 0 && this.state.get(&STREAM, &()).is_none()
         })?;
 
@@ -44,13 +44,13 @@ impl Context<'_, '_> {
         is_allowed: impl FnOnce(&Self, &Stream) -> bool,
     ) -> Result<Stream, Fault> {
         let stream = self.state.get(&STREAM, &());
-        self.checked_step(|this| {
+        self.charge_and_authorize(|this| {
             stream
                 .as_ref()
                 .is_some_and(|stream| is_allowed(this, stream))
         })?;
         let mut stream = stream.ok_or(Fault::Forbidden)?;
-        stream.advance(self.time);
+        stream.release_income_until(self.time);
         Ok(stream)
     }
 
@@ -74,10 +74,10 @@ impl Context<'_, '_> {
     /// As [`Self::fund_stream`], and if the account is idle.
     pub fn take_accrued(&mut self, account: &AccountId) -> Result<u64, Fault> {
         let stream = self.stream_for_update(|this, stream| {
-            stream.module == this.module && !stream.is_idle(this.state, account)
+            stream.module == this.module && !stream.is_excluded_from_income(this.state, account)
         })?;
 
-        let mut share = stream.share(self.state, account);
+        let mut share = stream.current_share_of(self.state, account);
         let units = share.take_whole_units();
         self.state.put(&SHARES, &account.prefix(), &share);
         self.state.put(&STREAM, &(), &stream);
@@ -99,11 +99,11 @@ impl Context<'_, '_> {
     ) -> Result<(), Fault> {
         let mut stream = self.stream_for_update(|this, stream| {
             this.pots.contains(pot)
-                && stream.is_idle(this.state, pot)
-                && !stream.is_idle(this.state, owner)
+                && stream.is_excluded_from_income(this.state, pot)
+                && !stream.is_excluded_from_income(this.state, owner)
         })?;
 
-        let mut share = stream.share(self.state, owner);
+        let mut share = stream.current_share_of(self.state, owner);
         stream.earning = stream
             .earning
             .saturating_sub(share.deposited)
@@ -125,7 +125,7 @@ impl Context<'_, '_> {
         let asset = self
             .stream_for_update(|this, stream| stream.module == this.module)?
             .asset;
-        crate::accrual::exclude(self.state, self.time, account, asset);
+        crate::accrual::exclude_from_income(self.state, self.time, account, asset);
         Ok(())
     }
 }

@@ -42,14 +42,14 @@ pub const TRANSACTION_WORK: u64 = 2 << 20;
 pub const BLOCK_WORK: u64 = 14 << 20;
 /// The fixed work of a transaction itself. On top of the fixed charges, each byte of a value or an
 /// event costs one unit.
-const BASE_WORK: u64 = 256;
+const BASE_WORK_PER_ACTION: u64 = 256;
 /// The execution cost of reading one state entry, in units of work.
-const READ_WORK: u64 = 64;
+const WORK_PER_READ: u64 = 64;
 /// The execution cost of writing one state entry, in units of work.
-const WRITE_WORK: u64 = 128;
+const WORK_PER_WRITE: u64 = 128;
 /// The execution cost of one ledger operation, such as moving funds or changing the ledger's own
 /// tables, in units of work.
-const STEP_WORK: u64 = 512;
+const WORK_PER_LEDGER_OPERATION: u64 = 512;
 
 /// On whose authority a module runs.
 #[derive(Clone, Copy)]
@@ -64,7 +64,8 @@ pub(crate) enum Authority<'a> {
 }
 
 /// Passes a request, with the number of the calling module, to [`crate::Runtime::serve`].
-pub(crate) type ServeFn<'a> = &'a dyn Fn(u16, &Body, &mut Context<'_, '_>) -> Result<(), u16>;
+pub(crate) type ModuleRequestHandler<'a> =
+    &'a dyn Fn(u16, &Body, &mut Context<'_, '_>) -> Result<(), u16>;
 
 /// The execution context of one transaction. All its changes are rolled back if the module returns an error.
 pub struct Context<'a, 'b> {
@@ -76,14 +77,14 @@ pub struct Context<'a, 'b> {
     parameters: &'a [ModuleParameter],
     /// Dispatches a request to another module. It is `None` where such calls are forbidden: in the
     /// genesis, and while serving a call that may not nest.
-    serve: Option<ServeFn<'a>>,
+    serve: Option<ModuleRequestHandler<'a>>,
     /// Whether the module that serves the next call may call a third module.
     may_nest: bool,
     /// The result code of a failed call. The transaction then fails, whatever the caller returns.
     failed_call: Option<u16>,
     /// The running module's own accounts, obtained through `pot`. The module may debit them.
     pots: Vec<AccountId>,
-    /// The module accounts that the running module may pay; see [`Self::payee`].
+    /// The module accounts that the running module may pay; see [`Self::payable_module_account`].
     payees: Vec<AccountId>,
     work: Cell<u64>,
     max_work: u64,
@@ -111,7 +112,7 @@ pub(crate) struct ModuleCall<'a> {
     pub(crate) protocol: u16,
     pub(crate) authority: Authority<'a>,
     pub(crate) parameters: &'a [ModuleParameter],
-    pub(crate) serve: Option<ServeFn<'a>>,
+    pub(crate) serve: Option<ModuleRequestHandler<'a>>,
     pub(crate) block: (ChainId, Sequence, Time),
     /// The sender and the id of the transaction.
     pub(crate) origin: (AccountId, TransactionId),
@@ -171,7 +172,7 @@ impl<'a> ModuleCall<'a> {
             id,
         };
 
-        context.charge(BASE_WORK);
+        context.charge(BASE_WORK_PER_ACTION);
         let done = module(&mut context).and(context.failed_call.map_or(Ok(()), Err));
 
         // Exceeding the work limit or attempting a forbidden step overrides the module's own
@@ -236,7 +237,7 @@ impl Context<'_, '_> {
 
     /// If `step` failed, records its error as the failure reason that simulations report. Returns
     /// `step` unchanged. See [`Self::reject`].
-    fn record_reason<T, E: ToString>(&mut self, step: Result<T, E>) -> Result<T, E> {
+    fn record_failure_reason<T, E: ToString>(&mut self, step: Result<T, E>) -> Result<T, E> {
         step.inspect_err(|error| self.reason = Some(error.to_string()))
     }
 
@@ -249,10 +250,13 @@ impl Context<'_, '_> {
         self.work.get() <= self.max_work
     }
 
-    /// Charges `STEP_WORK`, and fails with `Fault::Forbidden` unless `is_allowed` permits the
+    /// Charges `WORK_PER_LEDGER_OPERATION`, and fails with `Fault::Forbidden` unless `is_allowed` permits the
     /// operation. Protocol 1 allows everything.
-    fn checked_step(&mut self, is_allowed: impl FnOnce(&Self) -> bool) -> Result<(), Fault> {
-        if !self.charge(STEP_WORK) {
+    fn charge_and_authorize(
+        &mut self,
+        is_allowed: impl FnOnce(&Self) -> bool,
+    ) -> Result<(), Fault> {
+        if !self.charge(WORK_PER_LEDGER_OPERATION) {
             return Err(Fault::OutOfWork);
         }
 
@@ -269,13 +273,13 @@ impl Context<'_, '_> {
         let Authority::Transaction(transaction) = self.authority else {
             return false;
         };
-        self.charge(READ_WORK) && authorized_account(self.state, transaction, account).is_some()
+        self.charge(WORK_PER_READ) && authorized_account(self.state, transaction, account).is_some()
     }
 
     /// Returns the module's own account with this name, which the module may debit.
     pub fn pot(&mut self, name: &str) -> AccountId {
         let pot = money::pot(self.module, name);
-        if self.charge(READ_WORK) && !self.pots.contains(&pot) {
+        if self.charge(WORK_PER_READ) && !self.pots.contains(&pot) {
             self.pots.push(pot);
         }
         pot
@@ -285,7 +289,7 @@ impl Context<'_, '_> {
     /// caller must ensure that the owning module records the payment, or the funds may never be
     /// paid out. Internal and unstable.
     #[doc(hidden)]
-    pub fn payee(&mut self, module: u16, name: &str) -> AccountId {
+    pub fn payable_module_account(&mut self, module: u16, name: &str) -> AccountId {
         let account = money::pot(module, name);
         if !self.payees.contains(&account) {
             self.payees.push(account);
@@ -299,7 +303,7 @@ impl Context<'_, '_> {
             || match self.authority {
                 Authority::Transaction(transaction) => {
                     transaction.unsigned.sender == *account
-                        || self.charge(READ_WORK)
+                        || self.charge(WORK_PER_READ)
                             && authorized_account(self.state, transaction, account).is_some()
                             && !self.is_suspended(account)
                 }
@@ -324,7 +328,7 @@ impl Context<'_, '_> {
     ///
     /// Returns the other module's result code. The transaction then fails, even if the caller ignores the error.
     pub fn call(&mut self, request: &Body) -> Result<(), u16> {
-        self.checked_step(|this| this.serve.is_some())
+        self.charge_and_authorize(|this| this.serve.is_some())
             .map_err(|fault| fault as u16)?;
 
         let serve = self.serve.take().ok_or(Fault::Forbidden as u16)?;
@@ -346,31 +350,32 @@ impl Context<'_, '_> {
 
     /// Returns the current value of a module parameter.
     pub fn parameter(&self, parameter: &ModuleParameter) -> u64 {
-        self.charge(READ_WORK);
+        self.charge(WORK_PER_READ);
         parameter.current_value(self.state)
     }
 
     fn read_key<T: Decode<()>>(&self, key: &Key) -> Option<T> {
-        self.charge(READ_WORK).then(|| self.state.read(key))?
+        self.charge(WORK_PER_READ).then(|| self.state.read(key))?
     }
 
     /// Charges a write of `bytes` bytes to a table of `owner`, and returns whether the write is
     /// allowed.
     fn charge_write(&mut self, owner: u16, bytes: usize) -> bool {
         self.has_violation |= self.is_active(Rule::Confinement) && owner != self.module;
-        self.charge(WRITE_WORK.saturating_add(bytes as u64)) && !self.has_violation
+        self.charge(WORK_PER_WRITE.saturating_add(bytes as u64)) && !self.has_violation
     }
 
     /// Reads an entry of a table of protocol 1. New tables use [`Self::get`].
     pub fn read<T: Decode<()>>(&self, module: u16, table: &str, entry: &[u8]) -> Option<T> {
-        self.read_key(&keys::entry(module, table, entry))
+        self.read_key(&keys::legacy_entry_key(module, table, entry))
     }
 
     /// Writes an entry of a table of protocol 1. `module` must be the module's own number. New tables use
     /// [`Self::put`].
     pub fn write<T: Encode>(&mut self, module: u16, table: &str, entry: &[u8], value: &T) {
         if self.charge_write(module, encoded_len(value)) {
-            self.state.write(keys::entry(module, table, entry), value);
+            self.state
+                .write(keys::legacy_entry_key(module, table, entry), value);
         }
     }
 
@@ -411,7 +416,7 @@ impl Context<'_, '_> {
         range: RangeInclusive<u128>,
         max: usize,
     ) -> Vec<(Position, V)> {
-        if !self.charge(READ_WORK.saturating_mul((max as u64).saturating_add(1))) {
+        if !self.charge(WORK_PER_READ.saturating_mul((max as u64).saturating_add(1))) {
             return Vec::new();
         }
 
@@ -434,7 +439,7 @@ impl Context<'_, '_> {
     /// Emits a ledger event. Its work is included in the charge for the step that caused it.
     fn emit_ledger_event(&mut self, event: &LedgerEvent) {
         if self.is_active(Rule::LedgerEvents) {
-            self.events.push(event.event());
+            self.events.push(event.to_event());
         }
     }
 

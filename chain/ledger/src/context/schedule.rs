@@ -3,7 +3,7 @@
 use bincode::Encode;
 use wmall_rbft::Time;
 
-use super::{Context, STEP_WORK};
+use super::{Context, WORK_PER_LEDGER_OPERATION};
 use crate::codec::{decode, encode};
 use crate::due::{self, DueAction, Priority};
 use crate::fault::Fault;
@@ -18,7 +18,7 @@ impl Context<'_, '_> {
         if self.is_active(Rule::OrderedSchedule) {
             self.schedule_cancellable(at, payload);
         } else {
-            due::push(
+            due::push_to_heap(
                 self.state,
                 at,
                 (&self.chain, self.sender, self.id),
@@ -59,7 +59,7 @@ impl Context<'_, '_> {
 
     /// Cancels one of the module's scheduled actions. Returns false if it has run or was cancelled already.
     pub fn cancel(&mut self, action: Position) -> bool {
-        self.charge(STEP_WORK)
+        self.charge(WORK_PER_LEDGER_OPERATION)
             && due::cancel(self.state, Priority::User, self.module, action).is_some()
     }
 
@@ -71,7 +71,8 @@ impl Context<'_, '_> {
         at: Time,
         name: &impl Encode,
     ) -> Option<Vec<u8>> {
-        (self.is_active(Rule::NamedTimers) && self.charge(STEP_WORK)).then_some(())?;
+        (self.is_active(Rule::NamedTimers) && self.charge(WORK_PER_LEDGER_OPERATION))
+            .then_some(())?;
         due::cancel(
             self.state,
             priority,
@@ -83,8 +84,8 @@ impl Context<'_, '_> {
     /// Moves one batch of the actions that a freeze has postponed back into the schedule, starting
     /// at position `from`. If more may remain, schedules the next batch for a later block.
     pub(super) fn resume_postponed(&mut self, from: u128) {
-        self.charge(STEP_WORK.saturating_mul(due::DUE_AT_ONCE as u64 / 16));
-        if let Some(next) = due::resume(self.state, from) {
+        self.charge(WORK_PER_LEDGER_OPERATION.saturating_mul(due::DUE_AT_ONCE as u64 / 16));
+        if let Some(next) = due::reschedule_postponed(self.state, from) {
             let body = Body {
                 module: 0,
                 payload: encode(&next),
@@ -112,7 +113,7 @@ impl Context<'_, '_> {
         at: Time,
         payload: Vec<u8>,
     ) -> Position {
-        if !self.charge(STEP_WORK.saturating_add(payload.len() as u64)) {
+        if !self.charge(WORK_PER_LEDGER_OPERATION.saturating_add(payload.len() as u64)) {
             return Position(0);
         }
 

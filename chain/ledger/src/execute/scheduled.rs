@@ -12,16 +12,16 @@ use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::genesis::council;
 use crate::ids::TransactionId;
-use crate::protocol::UPGRADED_FROM;
+use crate::protocol::PROTOCOL_BEFORE_UPGRADE;
 use crate::rules::Rule;
 use crate::state::Overlay;
 use crate::table::Position;
 
 /// The base work budget for users' scheduled actions in a block that has transactions, from
-/// protocol 4 on. Each transaction adds `WORK_PER_TRANSACTION`. A backlog of scheduled actions thus
+/// protocol 4 on. Each transaction adds `USER_ACTION_BUDGET_PER_TRANSACTION`. A backlog of scheduled actions thus
 /// takes only a bounded share of a busy chain's capacity.
-const MIN_WORK: u64 = 32 << 10;
-const WORK_PER_TRANSACTION: u64 = 512;
+const BASE_USER_ACTION_BUDGET: u64 = 32 << 10;
+const USER_ACTION_BUDGET_PER_TRANSACTION: u64 = 512;
 
 impl BlockExecution<'_> {
     /// Runs the actions that are due, up to [`DUE_AT_ONCE`] and half of the block's work. Returns their receipts.
@@ -30,16 +30,21 @@ impl BlockExecution<'_> {
         let mut max_work = BLOCK_WORK / 2;
         if Rule::SystemSchedule.is_active(self.rules.protocol) {
             self.schedule_migrations(state);
-            self.drain(state, Priority::System, max_work / 2, &mut receipts);
+            self.run_due_actions_with_priority(
+                state,
+                Priority::System,
+                max_work / 2,
+                &mut receipts,
+            );
             if let count @ 1.. = self.block.transactions.len() as u64 {
-                let share = WORK_PER_TRANSACTION
+                let share = USER_ACTION_BUDGET_PER_TRANSACTION
                     .saturating_mul(count)
-                    .saturating_add(MIN_WORK);
+                    .saturating_add(BASE_USER_ACTION_BUDGET);
                 max_work = max_work.min(self.work.saturating_add(share));
             }
         }
 
-        self.drain(state, Priority::User, max_work, &mut receipts);
+        self.run_due_actions_with_priority(state, Priority::User, max_work, &mut receipts);
 
         if Rule::LedgerEvents.is_active(self.rules.protocol) {
             receipts
@@ -50,10 +55,10 @@ impl BlockExecution<'_> {
 
     /// Schedules the runtime's migrations as system actions, once after each protocol upgrade.
     fn schedule_migrations(&self, state: &mut Overlay<'_>) {
-        let Some(from) = state.get(&UPGRADED_FROM, &()) else {
+        let Some(from) = state.get(&PROTOCOL_BEFORE_UPGRADE, &()) else {
             return;
         };
-        state.remove(UPGRADED_FROM.key(&()));
+        state.remove(PROTOCOL_BEFORE_UPGRADE.key(&()));
 
         for body in self.runtime.migrations(from) {
             let due = DueAction::new(
@@ -70,7 +75,7 @@ impl BlockExecution<'_> {
 
     /// Runs due actions of one priority until none is left, or the block reaches its limit of
     /// actions or `max_work`.
-    fn drain(
+    fn run_due_actions_with_priority(
         &mut self,
         state: &mut Overlay<'_>,
         priority: Priority,
@@ -110,7 +115,7 @@ impl BlockExecution<'_> {
         let module = due.body.module;
         let height = self.block.sequence.0;
         let origin = (due.chain(), due.sender, due.by);
-        let outcome = self.call(
+        let outcome = self.call_module(
             state,
             module,
             Authority::Schedule,
@@ -140,7 +145,7 @@ impl BlockExecution<'_> {
                 height,
                 index,
             }
-            .event(),
+            .to_event(),
         ];
         let code = outcome
             .result
@@ -168,9 +173,9 @@ impl BlockExecution<'_> {
                 Priority::User => !lacks_permit(state, &self.rules, &due.sender, 0),
             };
             if !is_sponsored {
-                Allowance::default().share(state, &[]);
+                Allowance::default().share_with_new_accounts(state, &[]);
             } else {
-                allowance::refill(state, &events, &outcome.appointed);
+                allowance::refill_recipient_allowances(state, &events, &outcome.appointed);
             }
         }
 

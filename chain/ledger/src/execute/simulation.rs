@@ -2,14 +2,14 @@
 
 use wmall_rbft::{Digest, Sequence, Time};
 
-use super::{BlockExecution, is_suspended, next_free_counter};
+use super::{BlockExecution, is_suspended, next_free_transaction_count};
 use crate::account::{Account, Holding};
 use crate::bill::{TransactionBill, TransactionPrice};
 use crate::block::{Block, Receipt, Skipped};
 use crate::codec::encoded_len;
 use crate::context::authorized_account;
 use crate::keys;
-use crate::proofs::{BlockProofs, weight_of};
+use crate::proofs::{BlockProofs, proof_weight_of};
 use crate::protocol::BlockRules;
 use crate::runtime::Runtime;
 use crate::seats::Seats;
@@ -38,10 +38,10 @@ pub fn would_skip(
         .iter()
         .all(|id| authorized_account(&state, transaction, id).is_some());
 
-    let rules = BlockRules::of(&state)?;
+    let rules = BlockRules::load(&state)?;
     let rule = rules
         .fees
-        .with_proof(weight_of((runtime, rules.protocol), &unsigned.body));
+        .with_proof(proof_weight_of((runtime, rules.protocol), &unsigned.body));
     // An account's first transaction adds its leaf to the state, whatever the body does.
     let is_new = unsigned.nonce == 0
         && state
@@ -49,7 +49,8 @@ pub fn would_skip(
             .is_none();
     let fee = rule.fee(encoded_len(transaction), is_new.into());
 
-    let is_free = || next_free_counter(runtime, rules.protocol, &state, unsigned, now).is_some();
+    let is_free =
+        || next_free_transaction_count(runtime, rules.protocol, &state, unsigned, now).is_some();
     let payer_balance = || {
         state
             .read::<Holding>(&keys::holding(&payer, rule.asset))
@@ -71,7 +72,7 @@ pub fn would_skip(
             now,
             Some(TransactionPrice { rule, min_fee: fee }),
         )
-        .is_barred(is_new)
+        .must_skip_for_missing_permit(is_new)
         && !is_free()
     {
         Some(Skipped::NotPermitted)
@@ -146,7 +147,7 @@ pub fn simulate(
 
     let none = Digest([0; 32]);
     let transactions = Vec::new();
-    let epoch = Seats::of(&state).epoch;
+    let epoch = Seats::load(&state).epoch;
     let block = Block {
         sequence,
         epoch,
@@ -158,14 +159,14 @@ pub fn simulate(
     let mut execution = BlockExecution {
         runtime,
         block: &block,
-        rules: BlockRules::of(&state)?,
+        rules: BlockRules::load(&state)?,
         work: 0,
         proofs: BlockProofs::assume_valid(),
         reason: None,
         details: None,
     };
 
-    let outcome = execution.run(&mut state, &transaction, transaction.unsigned.id());
+    let outcome = execution.run_transaction(&mut state, &transaction, transaction.unsigned.id());
     state.finish().map(|_| Simulated {
         outcome,
         reason: execution.reason,

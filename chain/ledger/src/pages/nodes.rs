@@ -8,14 +8,14 @@ use nomt_core::trie::{InternalData, LeafData, Node, TERMINATOR};
 
 use super::page::{Leaf, Shortcut};
 use crate::keys::Key;
-use crate::trie::{Hasher, bit};
+use crate::trie::{Hasher, is_bit_set};
 
 /// A page caches a node's hash if the keys under the node share at least this many bits beyond the
 /// node's depth. Recomputing the node would cost one hash for each shared bit.
-const LONG_PREFIX_BITS: usize = 16;
+const MIN_SHARED_BITS_TO_CACHE: usize = 16;
 /// A page also caches the nodes this many bits below its root, so that a change rehashes only a quarter of
 /// the page.
-const QUARTER_DEPTH: usize = 2;
+const CACHED_SUBTREE_DEPTH_BITS: usize = 2;
 
 /// A leaf, and whether it has changed since the page was written.
 #[derive(Debug, Clone, Copy)]
@@ -85,10 +85,10 @@ impl<'a> NodeBuilder<'a> {
         };
 
         let end = common_prefix_bits(first, last);
-        if end.saturating_sub(depth) < LONG_PREFIX_BITS
-            && depth != self.root_depth.saturating_add(QUARTER_DEPTH)
+        if end.saturating_sub(depth) < MIN_SHARED_BITS_TO_CACHE
+            && depth != self.root_depth.saturating_add(CACHED_SUBTREE_DEPTH_BITS)
         {
-            return self.join(depth, end, range);
+            return self.compute_branch_node(depth, end, range);
         }
 
         let is_known =
@@ -98,7 +98,7 @@ impl<'a> NodeBuilder<'a> {
                 self.carry_over_shortcuts(depth, range.clone());
                 known.node
             }
-            _ => self.join(depth, end, range.clone()),
+            _ => self.compute_branch_node(depth, end, range.clone()),
         };
 
         self.shortcuts.push((
@@ -128,7 +128,7 @@ impl<'a> NodeBuilder<'a> {
     }
 
     /// Returns the node at `depth` above leaves whose keys share their first `end` bits.
-    fn join(&mut self, depth: usize, end: usize, range: Range<usize>) -> Node {
+    fn compute_branch_node(&mut self, depth: usize, end: usize, range: Range<usize>) -> Node {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
         let Some(UpdatedLeaf {
             leaf: (first, _), ..
@@ -137,7 +137,7 @@ impl<'a> NodeBuilder<'a> {
             return TERMINATOR;
         };
 
-        let zeros = leaves.partition_point(|leaf| !bit(leaf.leaf.0, end));
+        let zeros = leaves.partition_point(|leaf| !is_bit_set(leaf.leaf.0, end));
         let middle = range.start.saturating_add(zeros);
         let next = end.saturating_add(1);
         let left = self.subtree_root(next, range.start..middle);
@@ -145,7 +145,7 @@ impl<'a> NodeBuilder<'a> {
         let node = Hasher::hash_internal(&InternalData { left, right });
 
         (depth..end).rev().fold(node, |node, at| {
-            let (left, right) = if bit(first, at) {
+            let (left, right) = if is_bit_set(first, at) {
                 (TERMINATOR, node)
             } else {
                 (node, TERMINATOR)

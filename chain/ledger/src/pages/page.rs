@@ -14,9 +14,9 @@ use crate::keys::Key;
 /// Number of children of an inner page: one per nibble value.
 pub(super) const FANOUT: usize = 16;
 
-const LEAVES: u32 = 0;
-const INNER: u32 = 1;
-const SHORTCUTS: u32 = 2;
+const PAGE_KIND_LEAVES: u32 = 0;
+const PAGE_KIND_INNER: u32 = 1;
+const PAGE_KIND_LEAVES_WITH_SHORTCUTS: u32 = 2;
 
 /// The root of a subtree, and its number of leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,34 +62,40 @@ pub(super) enum Page<'a> {
 /// A cursor over the unread bytes of a page.
 struct PageReader<'a>(&'a [u8]);
 
-fn truncated() -> Malformed {
+fn truncated_page_error() -> Malformed {
     Malformed("a state page is truncated".into())
 }
 
 impl<'a> PageReader<'a> {
-    fn array<const N: usize>(&mut self) -> Result<&'a [u8; N], Malformed> {
-        let (array, rest) = self.0.split_first_chunk().ok_or_else(truncated)?;
+    fn read_array<const N: usize>(&mut self) -> Result<&'a [u8; N], Malformed> {
+        let (array, rest) = self
+            .0
+            .split_first_chunk()
+            .ok_or_else(truncated_page_error)?;
         self.0 = rest;
         Ok(array)
     }
 
-    fn number(&mut self) -> Result<u64, Malformed> {
-        self.array().map(|bytes| u64::from_le_bytes(*bytes))
+    fn read_u64(&mut self) -> Result<u64, Malformed> {
+        self.read_array().map(|bytes| u64::from_le_bytes(*bytes))
     }
 
-    fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
-        let length = usize::try_from(self.number()?).map_err(|_| truncated())?;
-        let (bytes, rest) = self.0.split_at_checked(length).ok_or_else(truncated)?;
+    fn read_length_prefixed_bytes(&mut self) -> Result<&'a [u8], Malformed> {
+        let length = usize::try_from(self.read_u64()?).map_err(|_| truncated_page_error())?;
+        let (bytes, rest) = self
+            .0
+            .split_at_checked(length)
+            .ok_or_else(truncated_page_error)?;
         self.0 = rest;
         Ok(bytes)
     }
 
     /// Reads a count, then that many items.
-    fn list<T>(
+    fn read_list<T>(
         &mut self,
         read_item: impl Fn(&mut Self) -> Result<T, Malformed>,
     ) -> Result<Vec<T>, Malformed> {
-        let count = self.number()?;
+        let count = self.read_u64()?;
         // Each item has at least 32 bytes, which bounds the allocation if the count is corrupt.
         let mut all = Vec::with_capacity((count as usize).min(self.0.len() / 32));
         for _ in 0..count {
@@ -98,8 +104,8 @@ impl<'a> PageReader<'a> {
         Ok(all)
     }
 
-    fn shortcut(&mut self, leaves: &[Leaf<'a>]) -> Result<Shortcut<'a>, Malformed> {
-        let [first, count, depth] = *self.array()?;
+    fn read_shortcut(&mut self, leaves: &[Leaf<'a>]) -> Result<Shortcut<'a>, Malformed> {
+        let [first, count, depth] = *self.read_array()?;
         let missing =
             || Malformed("a state page has a shortcut to a leaf that does not exist".into());
         let (first, _) = *leaves.get(usize::from(first)).ok_or_else(missing)?;
@@ -107,7 +113,7 @@ impl<'a> PageReader<'a> {
             first,
             leaves: count.into(),
             depth: depth.into(),
-            node: *self.array()?,
+            node: *self.read_array()?,
         })
     }
 }
@@ -116,21 +122,24 @@ impl<'a> Page<'a> {
     /// Parses a page. Rejects trailing bytes.
     pub(super) fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = PageReader(bytes);
-        let page = match u32::from_le_bytes(*reader.array()?) {
-            kind @ (LEAVES | SHORTCUTS) => {
-                let leaves = reader.list(|r| Ok((r.array()?, r.bytes()?)))?;
+        let page = match u32::from_le_bytes(*reader.read_array()?) {
+            kind @ (PAGE_KIND_LEAVES | PAGE_KIND_LEAVES_WITH_SHORTCUTS) => {
+                let leaves =
+                    reader.read_list(|r| Ok((r.read_array()?, r.read_length_prefixed_bytes()?)))?;
                 let shortcuts = match kind {
-                    SHORTCUTS => reader.list(|r| r.shortcut(&leaves))?,
+                    PAGE_KIND_LEAVES_WITH_SHORTCUTS => {
+                        reader.read_list(|r| r.read_shortcut(&leaves))?
+                    }
                     _ => Vec::new(),
                 };
                 Self::Leaves(leaves, shortcuts)
             }
-            INNER => {
+            PAGE_KIND_INNER => {
                 let mut below = [ChildSummary::EMPTY; FANOUT];
                 for below in &mut below {
                     *below = ChildSummary {
-                        node: *reader.array()?,
-                        leaves: reader.number()?,
+                        node: *reader.read_array()?,
+                        leaves: reader.read_u64()?,
                     };
                 }
                 Self::Inner(below)
@@ -151,7 +160,7 @@ impl<'a> Page<'a> {
 }
 
 /// Encodes a leaf page. Each shortcut comes with the index of its first leaf.
-pub(super) fn write_leaves<'a>(
+pub(super) fn encode_leaf_page<'a>(
     leaves: impl ExactSizeIterator<Item = Leaf<'a>> + Clone,
     shortcuts: &[(u8, Shortcut<'_>)],
 ) -> Vec<u8> {
@@ -167,9 +176,9 @@ pub(super) fn write_leaves<'a>(
 
     page.extend(
         if shortcuts.is_empty() {
-            LEAVES
+            PAGE_KIND_LEAVES
         } else {
-            SHORTCUTS
+            PAGE_KIND_LEAVES_WITH_SHORTCUTS
         }
         .to_le_bytes(),
     );
@@ -192,13 +201,13 @@ pub(super) fn write_leaves<'a>(
 
 /// Whether these bytes are an inner page, which points to child pages and holds no leaves.
 pub fn is_inner(page: &[u8]) -> bool {
-    page.starts_with(&INNER.to_le_bytes())
+    page.starts_with(&PAGE_KIND_INNER.to_le_bytes())
 }
 
 /// Encodes an inner page.
-pub(super) fn write_inner(children: &[ChildSummary; FANOUT]) -> Vec<u8> {
+pub(super) fn encode_inner_page(children: &[ChildSummary; FANOUT]) -> Vec<u8> {
     let mut page = Vec::with_capacity(644);
-    page.extend(INNER.to_le_bytes());
+    page.extend(PAGE_KIND_INNER.to_le_bytes());
     for ChildSummary { node, leaves } in children {
         page.extend_from_slice(node);
         page.extend(leaves.to_le_bytes());

@@ -5,13 +5,17 @@ use std::ops::{Range, RangeInclusive};
 use nomt_core::trie::Node;
 
 use super::page::Page;
-use super::{NIBBLE_BITS, PageId, Pages, corrupt_page, join_children, require_page, to_owned_leaf};
+use super::{
+    NIBBLE_BITS, PageId, Pages, corrupt_page, require_page, root_of_children, to_owned_leaf,
+};
 use crate::account::Holding;
 use crate::codec::decode;
 use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::state::{State, StateError};
-use crate::trie::{ACCOUNT_BITS, AccountProof, KEY_BITS, KeyProof, bit, descend};
+use crate::trie::{
+    ACCOUNT_PREFIX_BITS, AccountProof, KEY_BITS, KeyProof, descend_towards_key, is_bit_set,
+};
 
 /// Read access to a state stored in pages.
 #[derive(Clone, Copy)]
@@ -22,7 +26,7 @@ impl State for PagedState<'_> {
         let mut id = PageId::ROOT;
         let mut count = 0;
         loop {
-            match Page::read(&self.page(&id, count)?).map_err(corrupt_page)? {
+            match Page::read(&self.load_page(&id, count)?).map_err(corrupt_page)? {
                 Page::Inner(below) => {
                     let nibble = id.next_nibble(key);
                     count = below
@@ -45,12 +49,12 @@ impl State for PagedState<'_> {
         keys: RangeInclusive<Key>,
         max: usize,
     ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
-        self.range(keys, max)
+        self.leaves_in_range(keys, max)
     }
 }
 
 impl PagedState<'_> {
-    fn page(&self, id: &PageId, leaves: u64) -> Result<Vec<u8>, StateError> {
+    fn load_page(&self, id: &PageId, leaves: u64) -> Result<Vec<u8>, StateError> {
         require_page(self.0.page(id)?, leaves)
     }
 
@@ -60,10 +64,11 @@ impl PagedState<'_> {
     ///
     /// Returns [`StateError`] if a page is unreadable, missing or corrupt.
     pub fn prove(&self, account: &AccountId) -> Result<AccountProof, StateError> {
-        let (first, _) = keys::range_of(account);
-        let own = self.with_prefix(&first, ACCOUNT_BITS)?.len() as u64;
+        let (first, _) = keys::account_key_range(account);
+        let own = self.leaves_with_prefix(&first, ACCOUNT_PREFIX_BITS)?.len() as u64;
         // Descend while the subtree still contains other accounts' keys.
-        let (siblings, leaves) = self.descend(&first, ACCOUNT_BITS, |count| count > own.max(1))?;
+        let (siblings, leaves) =
+            self.collect_proof_path(&first, ACCOUNT_PREFIX_BITS, |count| count > own.max(1))?;
         Ok(AccountProof::new(siblings, leaves))
     }
 
@@ -80,10 +85,10 @@ impl PagedState<'_> {
         from: Option<&Key>,
         max: usize,
     ) -> Result<AccountProof, StateError> {
-        let (first, last) = keys::range_of(account);
-        let size = self.range(first..=last, max)?.len().max(1) as u64;
+        let (first, last) = keys::account_key_range(account);
+        let size = self.leaves_in_range(first..=last, max)?.len().max(1) as u64;
         let (siblings, leaves) =
-            self.descend(from.unwrap_or(&first), KEY_BITS, |count| count > size)?;
+            self.collect_proof_path(from.unwrap_or(&first), KEY_BITS, |count| count > size)?;
         Ok(AccountProof::new(siblings, leaves))
     }
 
@@ -93,7 +98,7 @@ impl PagedState<'_> {
     ///
     /// Returns [`StateError`] if a page is unreadable, missing or corrupt.
     pub fn prove_key(&self, key: &Key) -> Result<KeyProof, StateError> {
-        let (siblings, leaves) = self.descend(key, KEY_BITS, |count| count > 1)?;
+        let (siblings, leaves) = self.collect_proof_path(key, KEY_BITS, |count| count > 1)?;
         Ok(KeyProof::new(siblings, leaves.into_iter().next()))
     }
 
@@ -103,7 +108,7 @@ impl PagedState<'_> {
         clippy::type_complexity,
         reason = "the tuple holds the two parts of a proof"
     )]
-    fn descend(
+    fn collect_proof_path(
         &self,
         towards: &Key,
         bits: usize,
@@ -113,34 +118,35 @@ impl PagedState<'_> {
         let mut count = 0;
         let mut siblings = Vec::new();
         loop {
-            let children = match Page::read(&self.page(&id, count)?).map_err(corrupt_page)? {
+            let children = match Page::read(&self.load_page(&id, count)?).map_err(corrupt_page)? {
                 Page::Inner(below) => below,
                 Page::Leaves(leaves, _) => {
                     let leaves: Vec<_> = leaves.into_iter().map(to_owned_leaf).collect();
-                    let (more, left) = descend(&leaves, towards, id.depth_bits()..bits, |l| {
-                        goes_on(l.len() as u64)
-                    });
+                    let (more, left) =
+                        descend_towards_key(&leaves, towards, id.depth_bits()..bits, |l| {
+                            goes_on(l.len() as u64)
+                        });
                     siblings.extend(more);
                     return Ok((siblings, left.to_vec()));
                 }
             };
 
             let mut own = children.as_slice();
-            for at in nibble_bits(&id) {
+            for at in next_nibble_bit_range(&id) {
                 count = own
                     .iter()
                     .fold(0u64, |sum, below| sum.saturating_add(below.leaves));
                 if at >= bits || !goes_on(count) {
-                    return Ok((siblings, self.with_prefix(towards, at)?));
+                    return Ok((siblings, self.leaves_with_prefix(towards, at)?));
                 }
 
                 let (zeros, ones) = own.split_at(own.len() / 2);
-                let (next, other) = if bit(towards, at) {
+                let (next, other) = if is_bit_set(towards, at) {
                     (ones, zeros)
                 } else {
                     (zeros, ones)
                 };
-                siblings.push(join_children(other));
+                siblings.push(root_of_children(other));
                 own = next;
             }
 
@@ -165,7 +171,10 @@ impl PagedState<'_> {
             keys::holding(account, asset)
         });
         // Read one extra entry, since the range includes `after` itself.
-        let found = self.range(after..=keys::range_of(account).1, most.saturating_add(1))?;
+        let found = self.leaves_in_range(
+            after..=keys::account_key_range(account).1,
+            most.saturating_add(1),
+        )?;
 
         let following = found
             .into_iter()
@@ -177,12 +186,16 @@ impl PagedState<'_> {
     }
 
     /// Returns the leaves whose keys share their first `bits` bits with `towards`.
-    fn with_prefix(&self, towards: &Key, bits: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
-        self.range(prefix_range(towards, bits), usize::MAX)
+    fn leaves_with_prefix(
+        &self,
+        towards: &Key,
+        bits: usize,
+    ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+        self.leaves_in_range(prefix_range(towards, bits), usize::MAX)
     }
 
     /// Returns the first `most` leaves in a key range.
-    fn range(
+    fn leaves_in_range(
         &self,
         range: RangeInclusive<Key>,
         most: usize,
@@ -201,7 +214,7 @@ impl PagedState<'_> {
         most: usize,
         all: &mut Vec<(Key, Vec<u8>)>,
     ) -> Result<(), StateError> {
-        match Page::read(&self.page(&id, leaves)?).map_err(corrupt_page)? {
+        match Page::read(&self.load_page(&id, leaves)?).map_err(corrupt_page)? {
             Page::Leaves(leaves, _) => {
                 let room = most.saturating_sub(all.len());
                 all.extend(
@@ -247,6 +260,6 @@ fn prefix_range(key: &Key, bits: usize) -> RangeInclusive<Key> {
 }
 
 /// Returns the bit positions of the nibble that follows a page's prefix.
-fn nibble_bits(id: &PageId) -> Range<usize> {
+fn next_nibble_bit_range(id: &PageId) -> Range<usize> {
     id.depth_bits()..id.depth_bits().saturating_add(NIBBLE_BITS)
 }

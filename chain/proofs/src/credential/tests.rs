@@ -86,8 +86,8 @@ fn forged_showings_are_rejected() {
     let identity = G1Affine::identity().to_compressed();
 
     let mut proofs = resized(&one.proof);
-    for (at, length) in (0..3).map(|n| (n * POINT_BYTES, POINT_BYTES)).chain(
-        (3 * POINT_BYTES..one.proof.len())
+    for (at, length) in (0..3).map(|n| (n * G1_POINT_BYTES, G1_POINT_BYTES)).chain(
+        (3 * G1_POINT_BYTES..one.proof.len())
             .step_by(SCALAR_BYTES)
             .map(|at| (at, SCALAR_BYTES)),
     ) {
@@ -146,7 +146,7 @@ fn forged_showings_are_rejected() {
 
     assert!(one.is_valid());
     forged.for_each(|forged| assert!(!forged.is_valid(), "{forged:?}"));
-    assert!(!starts_with_points(&identity, 1));
+    assert!(!starts_with_valid_g1_points(&identity, 1));
 }
 
 /// The test vectors of the IETF draft "BBS per Verifier Linkability", which the library's package includes.
@@ -212,7 +212,7 @@ fn ietf_draft_vectors_pass() {
         let verified = PoKSignature::<Suite>::from_bytes(&proof)
             .unwrap()
             .proof_verify_with_nym(
-                &public_key(&issuer_key).unwrap(),
+                &parse_issuer_public_key(&issuer_key).unwrap(),
                 Some(&header),
                 Some(&binding),
                 &BBSplusPseudonym::from_bytes(&pseudonym).unwrap(),
@@ -231,8 +231,9 @@ fn ietf_draft_vectors_pass() {
             vector["caseName"]
         );
 
-        passed_point_checks +=
-            usize::from(starts_with_points(&proof, 3) && starts_with_points(&pseudonym, 1));
+        passed_point_checks += usize::from(
+            starts_with_valid_g1_points(&proof, 3) && starts_with_valid_g1_points(&pseudonym, 1),
+        );
     }
     assert_eq!(passed_point_checks, 11);
 }

@@ -8,24 +8,24 @@ use crate::io::{Output, To};
 use crate::message::{MAX_PQC, Message, NewView, PqcEntry};
 use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
-use crate::state::batches::Batches;
-use crate::state::execution::Execution;
+use crate::state::batches::BatchTracker;
+use crate::state::execution::ExecutionProgress;
 use crate::state::log::Log;
-use crate::state::member::Member;
+use crate::state::member::ReplicaContext;
 use crate::vote::SignedVote;
 
 /// Responds to a request from the peer `to`.
-pub(crate) struct AnswerHandler<'a> {
-    pub(crate) member: &'a mut Member,
+pub(crate) struct PeerRequestHandler<'a> {
+    pub(crate) member: &'a mut ReplicaContext,
     pub(crate) log: &'a Log,
-    pub(crate) batches: &'a Batches,
-    pub(crate) execution: &'a Execution,
+    pub(crate) batches: &'a BatchTracker,
+    pub(crate) execution: &'a ExecutionProgress,
     pub(crate) archive: &'a ArchivedHeights,
     pub(crate) to: PublicKey,
 }
 
-impl AnswerHandler<'_> {
-    fn answer(&mut self, message: Message) {
+impl PeerRequestHandler<'_> {
+    fn send_response(&mut self, message: Message) {
         self.member.send(To::One(self.to), message);
     }
 
@@ -37,7 +37,7 @@ impl AnswerHandler<'_> {
             .collect();
 
         for digest in wanted {
-            self.member.push(Output::SendBatch {
+            self.member.push_output(Output::SendBatch {
                 to: To::One(self.to),
                 digest,
             });
@@ -50,7 +50,7 @@ impl AnswerHandler<'_> {
         let own_epoch = self.member.epoch();
         let wanted = |n: &NewView| epoch == own_epoch && n.view >= view;
         let new_view = self.member.durable().new_view.clone().filter(wanted);
-        self.answer(Message::Negotiated {
+        self.send_response(Message::Negotiated {
             nonce,
             epoch: own_epoch,
             new_view,
@@ -68,7 +68,7 @@ impl AnswerHandler<'_> {
         } else {
             durable.stable.clone()
         };
-        self.answer(Message::Recovery {
+        self.send_response(Message::Recovery {
             nonce,
             stable,
             executed: self.execution.executed(),
@@ -76,7 +76,7 @@ impl AnswerHandler<'_> {
 
         // Also report how far the chain is archived. The requester may have restarted, and then no
         // longer knows what its peers had reported.
-        self.answer(self.archive.report(self.member.epoch()));
+        self.send_response(self.archive.own_height_message(self.member.epoch()));
     }
 
     /// Handles `FetchPqc`: sends the proposals, votes and certificates known for `first..=last`.
@@ -87,17 +87,17 @@ impl AnswerHandler<'_> {
         let wanted: BTreeSet<Sequence> = known.chain(logged).collect();
         let wanted = wanted.into_iter().filter(|s| *s <= last).take(MAX_PQC);
         let entries: Vec<PqcEntry> = wanted
-            .filter_map(|sequence| self.pqc_entry(sequence))
+            .filter_map(|sequence| self.proposal_and_votes_at(sequence))
             .collect();
 
         if !entries.is_empty() {
-            self.answer(Message::Pqc(entries));
+            self.send_response(Message::Pqc(entries));
         }
     }
 
     /// Returns the proposal at `sequence` with its commit certificate or, if it is not committed,
     /// with the primary's prepare vote and this replica's votes.
-    fn pqc_entry(&self, sequence: Sequence) -> Option<PqcEntry> {
+    fn proposal_and_votes_at(&self, sequence: Sequence) -> Option<PqcEntry> {
         if let Some(committed) = self.member.durable().committed.get(&sequence) {
             let proposal = committed.proposal.clone();
             let certificate = committed.certificate.clone();

@@ -5,11 +5,11 @@ use crate::durable::Record;
 use crate::ids::{Epoch, Sequence};
 use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
-use crate::state::member::Member;
+use crate::state::member::ReplicaContext;
 
 /// Records the archived heights of this replica and its peers.
 pub(crate) struct ArchiveHandler<'a> {
-    pub(crate) member: &'a mut Member,
+    pub(crate) member: &'a mut ReplicaContext,
     pub(crate) archive: &'a mut ArchivedHeights,
 }
 
@@ -29,12 +29,17 @@ impl ArchiveHandler<'_> {
     pub(crate) fn record_own_height(&mut self) {
         if let Some(seat) = self.member.seat() {
             self.archive
-                .record_height(seat, self.archive.own(), &self.member.durable().set);
+                .record_height(seat, self.archive.own_height(), &self.member.durable().set);
         }
     }
 
     /// Records the archived height that a validator of the current epoch reports.
-    pub(crate) fn record_height(&mut self, from: &PublicKey, epoch: Epoch, persisted: Sequence) {
+    pub(crate) fn record_peer_height(
+        &mut self,
+        from: &PublicKey,
+        epoch: Epoch,
+        persisted: Sequence,
+    ) {
         let set = &self.member.durable().set;
         if let Some(seat) = set.seat_of(from).filter(|_| epoch == set.epoch()) {
             self.archive.record_height(seat, persisted, set);

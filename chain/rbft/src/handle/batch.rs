@@ -11,19 +11,19 @@ use crate::proposal::{Batch, Proposal};
 use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
 use crate::state::batch_entry::QuotaAccount;
-use crate::state::batches::{Batches, OfferOutcome};
-use crate::state::execution::Execution;
+use crate::state::batches::{BatchTracker, OfferOutcome};
+use crate::state::execution::ExecutionProgress;
 use crate::state::log::Log;
-use crate::state::member::{Member, injected};
+use crate::state::member::{ReplicaContext, injected};
 use crate::state::timers::Timers;
 use crate::state::view::CurrentView;
 
 /// Maximum number of batches forwarded in one round. A full round is followed by a pause of `resend_ms`.
-const MAX_FORWARDED_PER_ROUND: usize = 64;
+const MAX_BATCHES_FORWARDED_PER_ROUND: usize = 64;
 
 /// Result of checking for overdue batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Overdue {
+pub(crate) enum OverdueBatchOutcome {
     /// No batch is overdue.
     Nothing,
     /// Batches were forwarded. They may already be committed, if this replica is lagging.
@@ -34,12 +34,12 @@ pub(crate) enum Overdue {
 
 /// Handles all inputs and messages that concern batches.
 pub(crate) struct BatchHandler<'a> {
-    pub(crate) member: &'a mut Member,
+    pub(crate) member: &'a mut ReplicaContext,
     pub(crate) present: &'a CurrentView,
     pub(crate) log: &'a mut Log,
-    pub(crate) batches: &'a mut Batches,
+    pub(crate) batches: &'a mut BatchTracker,
     pub(crate) timers: &'a mut Timers,
-    pub(crate) execution: &'a Execution,
+    pub(crate) execution: &'a ExecutionProgress,
     pub(crate) archive: &'a ArchivedHeights,
 }
 
@@ -60,40 +60,45 @@ impl BatchHandler<'_> {
             0
         };
 
-        match self.batches.offer(digest, account, quota) {
+        match self.batches.accept_within_quota(digest, account, quota) {
             OfferOutcome::New => {}
-            OfferOutcome::Full if self.is_wanted(&digest) => self.batches.accept_over_quota(digest),
+            OfferOutcome::Full if self.is_needed_by_a_proposal(&digest) => {
+                self.batches.accept_over_quota(digest)
+            }
             OfferOutcome::Full | OfferOutcome::Known => return,
         }
 
         // A missing batch has arrived, so ask only one peer per batch in the next fetch. A lagging
         // replica always lacks some batches, and would otherwise end up fetching each batch from
         // every peer that has it.
-        if self.is_wanted(&digest) {
+        if self.is_needed_by_a_proposal(&digest) {
             self.batches.reset_failed_fetch_rounds();
         }
-        self.member.push(Output::StoreBatch(digest, batch));
+        self.member.push_output(Output::StoreBatch(digest, batch));
     }
 
     /// Whether a proposal, a committed block or a pending new view lists the batch.
-    fn is_wanted(&self, batch: &Digest) -> bool {
-        self.log.lists(batch)
+    fn is_needed_by_a_proposal(&self, batch: &Digest) -> bool {
+        self.log.lists_batch(batch)
             || self.member.durable().committed.lists(batch)
             || self.may_repropose(batch)
     }
 
     /// Handles a batch of requests from this replica's own clients.
-    pub(crate) fn submit(&mut self, batch: Batch) {
+    pub(crate) fn submit_own_batch(&mut self, batch: Batch) {
         let digest = batch.digest();
         let account = QuotaAccount::Made(self.member.key());
-        match self
-            .batches
-            .offer(digest, account, self.member.config().batches_per_seat)
-        {
-            OfferOutcome::New => self.member.push(Output::StoreBatch(digest, batch)),
+        match self.batches.accept_within_quota(
+            digest,
+            account,
+            self.member.config().batches_per_seat,
+        ) {
+            OfferOutcome::New => self.member.push_output(Output::StoreBatch(digest, batch)),
             // A known batch may already be committed. Its requests are ordered again only if they are
             // resubmitted later.
-            OfferOutcome::Full | OfferOutcome::Known => self.member.push(Output::Busy(digest)),
+            OfferOutcome::Full | OfferOutcome::Known => {
+                self.member.push_output(Output::Busy(digest))
+            }
         }
     }
 
@@ -105,15 +110,15 @@ impl BatchHandler<'_> {
         let now = self.member.now();
         let deadline = now.plus(self.present.timeout(self.member.config()));
         let Some(account) = self.batches.mark_stored(&digest, now, deadline) else {
-            self.member.push(Output::DropBatch(digest));
+            self.member.push_output(Output::DropBatch(digest));
             return false;
         };
 
-        if is_executed && !self.is_listed(&digest) && !self.may_repropose(&digest) {
+        if is_executed && !self.is_listed_in_a_proposal(&digest) && !self.may_repropose(&digest) {
             // Drop the batch now. An executed batch counts against no peer's quota, so any number
             // of them could otherwise pile up until the chain advances.
             self.batches.remove(&digest);
-            self.member.push(Output::DropBatch(digest));
+            self.member.push_output(Output::DropBatch(digest));
             return false;
         }
 
@@ -122,34 +127,36 @@ impl BatchHandler<'_> {
                 .mark_executed(&digest, self.execution.executed());
         }
         if account == QuotaAccount::Made(self.member.key()) {
-            self.member.push(Output::SendBatch {
+            self.member.push_output(Output::SendBatch {
                 to: To::All,
                 digest,
             });
         }
 
         self.log.on_batch_stored(&digest);
-        self.batches.refresh_ready(&digest, self.log);
+        self.batches.refresh_proposable(&digest, self.log);
         self.member.send(To::All, Message::Stored(vec![digest]));
         self.may_repropose(&digest)
     }
 
     /// Handles `Stored`: records that the sender has these batches on disk.
-    pub(crate) fn record_stored(&mut self, from: &PublicKey, digests: &[Digest]) {
+    pub(crate) fn record_peer_stored_batches(&mut self, from: &PublicKey, digests: &[Digest]) {
         let Some(seat) = self.member.durable().set.seat_of(from) else {
             return;
         };
-        let enough = self
-            .batches
-            .report(seat, digests, self.member.config().reports_per_seat());
+        let enough = self.batches.record_stored_by_peer(
+            seat,
+            digests,
+            self.member.config().reports_per_seat(),
+        );
         enough
             .iter()
-            .for_each(|digest| self.batches.refresh_ready(digest, self.log));
+            .for_each(|digest| self.batches.refresh_proposable(digest, self.log));
     }
 
     /// Announces all stored, uncommitted batches again, in case the primary missed the first announcement.
-    pub(crate) fn resend_stored(&mut self) {
-        let waiting: Vec<Digest> = self.batches.waiting().copied().collect();
+    pub(crate) fn reannounce_stored_batches(&mut self) {
+        let waiting: Vec<Digest> = self.batches.awaiting_commit().copied().collect();
         for chunk in waiting.chunks(MAX_DIGESTS) {
             self.member.send(To::All, Message::Stored(chunk.to_vec()));
         }
@@ -158,18 +165,22 @@ impl BatchHandler<'_> {
     /// Forwards overdue batches to the peers that lack them, even during a view change, and moves their
     /// deadline to `next`.
     ///
-    /// Returns `Overdue::PassedOver`, which blames the primary, if a batch was the oldest in its
+    /// Returns `OverdueBatchOutcome::PassedOver`, which blames the primary, if a batch was the oldest in its
     /// sender's queue at two timeouts in a row and a quorum reports having it. That batch is not
     /// forwarded. Less than a quorum proves nothing: the reports could come from F faulty replicas
     /// and the one correct replica that they sent the batch to.
-    pub(crate) fn forward_overdue(&mut self, next: Time) -> Overdue {
+    pub(crate) fn forward_overdue(&mut self, next: Time) -> OverdueBatchOutcome {
         let now = self.member.now();
         if !self.timers.forward.is_due(now) {
-            return Overdue::Nothing;
+            return OverdueBatchOutcome::Nothing;
         }
 
-        let overdue = self.batches.overdue(now, next, MAX_FORWARDED_PER_ROUND);
-        if overdue.len() == MAX_FORWARDED_PER_ROUND {
+        let overdue = self.batches.collect_overdue_and_reset_deadlines(
+            now,
+            next,
+            MAX_BATCHES_FORWARDED_PER_ROUND,
+        );
+        if overdue.len() == MAX_BATCHES_FORWARDED_PER_ROUND {
             self.timers
                 .forward
                 .set(now.plus(self.member.config().resend_ms));
@@ -182,12 +193,14 @@ impl BatchHandler<'_> {
         };
         let (blamed, forwarded): (Vec<_>, Vec<_>) = overdue.into_iter().partition(is_blamed);
         let forwarded: Vec<Digest> = forwarded.into_iter().map(|(digest, _)| digest).collect();
-        forwarded.iter().for_each(|digest| self.forward(*digest));
+        forwarded
+            .iter()
+            .for_each(|digest| self.forward_batch(*digest));
 
         let outcome = match (blamed.is_empty(), forwarded.is_empty()) {
-            (false, _) => Overdue::PassedOver,
-            (true, false) => Overdue::Forwarded,
-            (true, true) => Overdue::Nothing,
+            (false, _) => OverdueBatchOutcome::PassedOver,
+            (true, false) => OverdueBatchOutcome::Forwarded,
+            (true, true) => OverdueBatchOutcome::Nothing,
         };
         if !forwarded.is_empty() {
             self.member.send(To::All, Message::Stored(forwarded));
@@ -196,10 +209,10 @@ impl BatchHandler<'_> {
     }
 
     /// Sends a batch to every validator that has not reported having it.
-    fn forward(&mut self, digest: Digest) {
+    fn forward_batch(&mut self, digest: Digest) {
         let holders: BTreeSet<Seat> = self
             .batches
-            .reporters(&digest)
+            .peers_with_batch(&digest)
             .chain(self.member.seat())
             .collect();
         let set = &self.member.durable().set;
@@ -207,7 +220,7 @@ impl BatchHandler<'_> {
         let keys: Vec<PublicKey> = lack.filter_map(|seat| set.key(seat).copied()).collect();
 
         for key in keys {
-            self.member.push(Output::SendBatch {
+            self.member.push_output(Output::SendBatch {
                 to: To::One(key),
                 digest,
             });
@@ -216,12 +229,12 @@ impl BatchHandler<'_> {
 
     /// Requests the missing batches of proposals, committed blocks and a pending new view. Runs at most once
     /// per `resend_ms`, because each response is a whole batch.
-    pub(crate) fn fetch(&mut self) {
+    pub(crate) fn fetch_missing_batches(&mut self) {
         if !self.timers.fetch.is_due(self.member.now()) {
             return;
         }
 
-        let missing = self.missing();
+        let missing = self.missing_batches();
         if missing.is_empty() {
             return self.batches.reset_failed_fetch_rounds();
         }
@@ -234,7 +247,7 @@ impl BatchHandler<'_> {
         // Request all of them, so that an unavailable batch does not delay the others.
         let mut requests: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
         for digest in missing {
-            let holders: Vec<Seat> = self.batches.reporters(&digest).collect();
+            let holders: Vec<Seat> = self.batches.peers_with_batch(&digest).collect();
             if holders.is_empty() {
                 requests.entry(None).or_default().push(digest);
             }
@@ -263,7 +276,7 @@ impl BatchHandler<'_> {
     }
 
     /// Returns the batches that are needed but have not been received.
-    fn missing(&self) -> BTreeSet<Digest> {
+    fn missing_batches(&self) -> BTreeSet<Digest> {
         let next = self.execution.dispatched().next();
         let committed = self
             .member
@@ -279,40 +292,40 @@ impl BatchHandler<'_> {
 
         needed
             .flat_map(|p| &p.batches)
-            .filter(|d| !self.batches.knows(d))
+            .filter(|d| !self.batches.has_received(d))
             .copied()
             .collect()
     }
 
     /// Drops batches whose blocks are covered by the stable checkpoint, executed and archived.
-    pub(crate) fn prune(&mut self) {
+    pub(crate) fn prune_archived_batches(&mut self) {
         let early = injected!(self.member, EarlyBatchDrop);
         // If this replica cannot reach the archive, its own archived height lags. It then relies on
         // the height that F + 1 validators have reported.
-        let archived = self.archive.own().max(self.archive.agreed());
+        let archived = self.archive.own_height().max(self.archive.agreed_height());
         let up_to = if early {
             self.execution.dispatched()
         } else {
             self.member
-                .stable()
+                .stable_sequence()
                 .min(self.execution.executed())
                 .min(archived)
         };
 
         for digest in self.batches.committed_up_to(up_to) {
-            if early || !(self.is_listed(&digest) || self.may_repropose(&digest)) {
+            if early || !(self.is_listed_in_a_proposal(&digest) || self.may_repropose(&digest)) {
                 self.batches.remove(&digest);
-                self.member.push(Output::DropBatch(digest));
+                self.member.push_output(Output::DropBatch(digest));
             }
         }
     }
 
     /// Drops batches that were accepted over quota for a proposal, once no proposal lists them.
     pub(crate) fn drop_over_quota(&mut self) {
-        for digest in self.batches.over_quota() {
-            if !self.is_listed(&digest) {
+        for digest in self.batches.over_quota_batches() {
+            if !self.is_listed_in_a_proposal(&digest) {
                 self.batches.evict(&digest);
-                self.member.push(Output::DropBatch(digest));
+                self.member.push_output(Output::DropBatch(digest));
             }
         }
     }
@@ -321,20 +334,20 @@ impl BatchHandler<'_> {
     /// proposed again.
     pub(crate) fn truncate_log(&mut self, up_to: Sequence) {
         for digest in self.log.prune(up_to) {
-            self.batches.refresh_ready(&digest, self.log);
+            self.batches.refresh_proposable(&digest, self.log);
         }
     }
 
     /// Whether the current view's log, or an accepted, prepared or committed proposal above the stable
     /// checkpoint, lists the batch. A primary may list a batch again that was committed long ago.
-    pub(crate) fn is_listed(&self, digest: &Digest) -> bool {
+    pub(crate) fn is_listed_in_a_proposal(&self, digest: &Digest) -> bool {
         let Durable {
             accepted,
             prepared,
             committed,
             ..
         } = self.member.durable();
-        self.log.lists(digest)
+        self.log.lists_batch(digest)
             || accepted.lists(digest)
             || prepared.lists(digest)
             || committed.lists(digest)
@@ -350,7 +363,7 @@ impl BatchHandler<'_> {
     fn reproposal_candidates(&self) -> impl Iterator<Item = &Proposal> {
         let is_new_primary = self.is_pending_primary();
         let view = self.member.view();
-        let low = self.member.stable();
+        let low = self.member.stable_sequence();
         let view_changes = self
             .present
             .changes()

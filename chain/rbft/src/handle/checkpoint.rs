@@ -7,12 +7,12 @@ use crate::message::Message;
 use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
 use crate::state::checkpoints::Checkpoints;
-use crate::state::member::{Member, injected};
+use crate::state::member::{ReplicaContext, injected};
 use crate::vote::{SignedVote, VoteKind};
 
 /// Casts and counts checkpoint votes.
 pub(crate) struct CheckpointHandler<'a> {
-    pub(crate) member: &'a mut Member,
+    pub(crate) member: &'a mut ReplicaContext,
     pub(crate) checkpoints: &'a mut Checkpoints,
     pub(crate) archive: &'a mut ArchivedHeights,
     pub(crate) may_vote: bool,
@@ -21,31 +21,35 @@ pub(crate) struct CheckpointHandler<'a> {
 impl CheckpointHandler<'_> {
     /// Records the local state digest at a checkpoint boundary and votes for it. Returns the certificate if
     /// there is a quorum.
-    pub(crate) fn on_reached(&mut self, sequence: Sequence, state: Digest) -> Option<Certificate> {
+    pub(crate) fn on_checkpoint_reached(
+        &mut self,
+        sequence: Sequence,
+        state: Digest,
+    ) -> Option<Certificate> {
         self.checkpoints.put_state(sequence, state);
         self.vote(sequence, state);
-        self.certificate(sequence)
+        self.try_build_certificate(sequence)
     }
 
     fn vote(&mut self, sequence: Sequence, state: Digest) {
-        if !self.may_vote || sequence <= self.member.stable() {
+        if !self.may_vote || sequence <= self.member.stable_sequence() {
             return;
         }
 
         let vote = self
             .member
-            .vote(VoteKind::Checkpoint, View(0), sequence, state);
+            .sign_vote(VoteKind::Checkpoint, View(0), sequence, state);
         let Some(vote) = vote else { return };
         self.checkpoints.add_own(vote);
-        self.send(vote);
+        self.broadcast_vote(vote);
     }
 
-    fn send(&mut self, vote: SignedVote) {
+    fn broadcast_vote(&mut self, vote: SignedVote) {
         self.member.send(
             To::All,
             Message::Checkpoint {
                 vote,
-                persisted: self.archive.own(),
+                persisted: self.archive.own_height(),
             },
         );
     }
@@ -53,17 +57,17 @@ impl CheckpointHandler<'_> {
     /// Resends this replica's newest checkpoint vote, with the current archived height. Casts the
     /// vote first if the replica was not allowed to vote when it reached the checkpoint. Returns
     /// the certificate if this vote completes it.
-    pub(crate) fn resend(&mut self) -> Option<Certificate> {
+    pub(crate) fn resend_checkpoint_vote(&mut self) -> Option<Certificate> {
         if !self.may_vote {
             return None;
         }
 
         let newest = self.checkpoints.newest_state();
         if let Some((sequence, state)) =
-            newest.filter(|(sequence, _)| *sequence > self.member.stable())
+            newest.filter(|(sequence, _)| *sequence > self.member.stable_sequence())
         {
             self.vote(sequence, state);
-            return self.certificate(sequence);
+            return self.try_build_certificate(sequence);
         }
 
         let epoch = self.member.epoch();
@@ -74,17 +78,18 @@ impl CheckpointHandler<'_> {
             .as_ref()
             .filter(|c| c.vote.epoch == epoch);
         let Some(stable) = stable.map(|stable| stable.vote) else {
-            self.member.send(To::All, self.archive.report(epoch));
+            self.member
+                .send(To::All, self.archive.own_height_message(epoch));
             return None;
         };
 
-        let vote = self.member.vote(
+        let vote = self.member.sign_vote(
             VoteKind::Checkpoint,
             View(0),
             stable.sequence,
             stable.digest,
         );
-        vote.into_iter().for_each(|vote| self.send(vote));
+        vote.into_iter().for_each(|vote| self.broadcast_vote(vote));
         None
     }
 
@@ -111,17 +116,17 @@ impl CheckpointHandler<'_> {
                 .record_height(seat, persisted, &self.member.durable().set);
         }
 
-        if content.sequence <= self.member.stable() {
+        if content.sequence <= self.member.stable_sequence() {
             return None;
         }
 
         let high = (!injected!(self.member, UnboundedLog)).then(|| self.member.high_water_mark());
-        let first = self.checkpoints.add(vote, high)?;
+        let first = self.checkpoints.add_vote(vote, high)?;
         self.member.check_equivocation(first, vote);
-        self.certificate(content.sequence)
+        self.try_build_certificate(content.sequence)
     }
 
-    fn certificate(&self, sequence: Sequence) -> Option<Certificate> {
+    fn try_build_certificate(&self, sequence: Sequence) -> Option<Certificate> {
         let few = injected!(self.member, CheckpointByFew);
         let set = &self.member.durable().set;
         let quorum = if few {

@@ -7,22 +7,22 @@ use crate::ids::{Digest, Sequence};
 use crate::io::To;
 use crate::message::Message;
 use crate::proposal::Proposal;
-use crate::state::agenda::Agenda;
-use crate::state::batches::Batches;
+use crate::state::agenda::EmptyBlockSchedule;
+use crate::state::batches::BatchTracker;
 use crate::state::log::Log;
-use crate::state::member::Member;
+use crate::state::member::ReplicaContext;
 use crate::state::proposer::Proposer;
 use crate::state::view::CurrentView;
 use crate::vote::{SignedVote, VoteKind};
 
 /// Sends pre-prepares on the primary, and accepts them on backups.
 pub(crate) struct ProposeHandler<'a> {
-    pub(crate) member: &'a mut Member,
+    pub(crate) member: &'a mut ReplicaContext,
     pub(crate) present: &'a CurrentView,
     pub(crate) proposer: &'a mut Proposer,
     pub(crate) log: &'a mut Log,
-    pub(crate) batches: &'a mut Batches,
-    pub(crate) agenda: &'a Agenda,
+    pub(crate) batches: &'a mut BatchTracker,
+    pub(crate) agenda: &'a EmptyBlockSchedule,
     pub(crate) executed: Sequence,
     /// Last sequence that was committed and dispatched for execution. There are no gaps below it.
     pub(crate) handed_out: Sequence,
@@ -50,9 +50,9 @@ impl ProposeHandler<'_> {
         while self.may_propose() && self.proposer.next() <= self.context.high {
             let sequence = self.proposer.next();
             // A proposal made for this sequence and view before a restart must be resent unchanged.
-            if let Some((proposal, vote)) = self.member.voted_before(sequence).cloned() {
-                self.proposer.repeat();
-                self.announce(proposal, vote);
+            if let Some((proposal, vote)) = self.member.persisted_prepare_vote(sequence).cloned() {
+                self.proposer.record_resent_proposal();
+                self.broadcast_pre_prepare(proposal, vote);
                 continue;
             }
 
@@ -65,7 +65,7 @@ impl ProposeHandler<'_> {
                 return;
             }
 
-            let batches = self.batches.choose(max_batches);
+            let batches = self.batches.choose_for_proposal(max_batches);
             if batches.is_empty() && !self.wants_empty_block() {
                 return;
             }
@@ -81,17 +81,17 @@ impl ProposeHandler<'_> {
             let digest = proposal.digest(self.member.chain());
             let Some(vote) =
                 self.member
-                    .vote(VoteKind::Prepare, self.context.view, sequence, digest)
+                    .sign_vote(VoteKind::Prepare, self.context.view, sequence, digest)
             else {
                 return;
             };
 
-            self.proposer.propose(self.member.now());
+            self.proposer.record_new_proposal(self.member.now());
             self.member.persist(Record::Accepted {
                 proposal: proposal.clone(),
                 vote,
             });
-            self.announce(proposal, vote);
+            self.broadcast_pre_prepare(proposal, vote);
         }
     }
 
@@ -100,10 +100,13 @@ impl ProposeHandler<'_> {
         self.agenda
             .needs_block(self.member, self.executed, self.archived)
             && self.proposer.has_all_executed(self.executed)
-            && self.member.now() >= self.proposer.idle_until(self.member.config())
+            && self.member.now()
+                >= self
+                    .proposer
+                    .earliest_empty_block_time(self.member.config())
     }
 
-    fn announce(&mut self, proposal: Proposal, vote: SignedVote) {
+    fn broadcast_pre_prepare(&mut self, proposal: Proposal, vote: SignedVote) {
         self.add_proposal(vote.vote.digest, proposal.clone());
         self.add_vote(vote);
         self.member
@@ -112,7 +115,7 @@ impl ProposeHandler<'_> {
 
     /// Resends the pre-prepare of the oldest uncommitted proposal. A backup that missed it then fetches the
     /// rest.
-    pub(crate) fn resend(&mut self) {
+    pub(crate) fn resend_oldest_pre_prepare(&mut self) {
         if !self.may_propose() {
             return;
         }
@@ -123,7 +126,7 @@ impl ProposeHandler<'_> {
             .find(|s| !s.committed)
             .and_then(|s| s.proposal.as_ref());
         let own = uncommitted
-            .and_then(|(_, proposal)| self.member.voted_before(proposal.sequence))
+            .and_then(|(_, proposal)| self.member.persisted_prepare_vote(proposal.sequence))
             .cloned();
         if let Some((proposal, vote)) = own {
             self.member
@@ -134,11 +137,11 @@ impl ProposeHandler<'_> {
     /// Adds a proposal to the log, so that its batches are not proposed again.
     pub(crate) fn add_proposal(&mut self, digest: Digest, proposal: Proposal) {
         let mut batches = proposal.batches.clone();
-        let before = self.log.put(digest, proposal);
+        let before = self.log.set_proposal(digest, proposal);
         batches.extend(before.into_iter().flat_map(|before| before.batches));
         batches
             .iter()
-            .for_each(|batch| self.batches.refresh_ready(batch, self.log));
+            .for_each(|batch| self.batches.refresh_proposable(batch, self.log));
     }
 
     /// Handles a pre-prepare from the primary.
@@ -158,7 +161,7 @@ impl ProposeHandler<'_> {
     }
 
     fn add_vote(&mut self, vote: SignedVote) {
-        let first = self.log.add(vote);
+        let first = self.log.add_vote(vote);
         self.member.check_equivocation(first, vote);
     }
 }

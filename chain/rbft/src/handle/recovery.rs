@@ -12,25 +12,25 @@ use crate::io::{Output, To};
 use crate::message::{Message, NewView};
 use crate::signature::PublicKey;
 use crate::state::checkpoints::Checkpoints;
-use crate::state::execution::Execution;
-use crate::state::member::{Member, injected};
+use crate::state::execution::ExecutionProgress;
+use crate::state::member::{ReplicaContext, injected};
 use crate::state::recovery::{Recovery, RecoveryStep};
 use crate::state::timers::Timers;
 
 /// Sends recovery requests and processes the responses.
 pub(crate) struct RecoveryHandler<'a> {
-    pub(crate) member: &'a mut Member,
+    pub(crate) member: &'a mut ReplicaContext,
     pub(crate) recovery: &'a mut Recovery,
     pub(crate) timers: &'a mut Timers,
     pub(crate) checkpoints: &'a Checkpoints,
-    pub(crate) execution: &'a Execution,
+    pub(crate) execution: &'a ExecutionProgress,
     /// Whether the current view is active.
     pub(crate) is_active: bool,
 }
 
 impl RecoveryHandler<'_> {
     /// Starts step 1 of recovery: asks the peers for the current view.
-    pub(crate) fn negotiate(&mut self) {
+    pub(crate) fn query_current_view(&mut self) {
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().new_view.clone())]);
         self.recovery.set_step(RecoveryStep::Negotiating {
@@ -52,7 +52,7 @@ impl RecoveryHandler<'_> {
 
     /// Starts step 2 of recovery: asks the peers for their stable checkpoints. `first` is true at startup,
     /// and false when a running replica suspects that it is lagging.
-    pub(crate) fn locate(&mut self, first: bool) {
+    pub(crate) fn query_peer_checkpoints(&mut self, first: bool) {
         self.timers.checkpoint_query.set(
             self.member
                 .now()
@@ -85,7 +85,7 @@ impl RecoveryHandler<'_> {
     }
 
     /// Resends the current step's request, since it or its responses may have been lost.
-    pub(crate) fn resend(&mut self) {
+    pub(crate) fn resend_recovery_request(&mut self) {
         match self.recovery.step() {
             Some(RecoveryStep::Negotiating { nonce, .. }) => self.send_negotiate(*nonce),
             Some(RecoveryStep::Locating { first, nonce, .. }) => {
@@ -100,9 +100,9 @@ impl RecoveryHandler<'_> {
     pub(crate) fn record_later_epoch(&mut self, seat: Seat) {
         if self
             .recovery
-            .is_behind(seat, self.member.durable().set.faulty())
+            .record_later_epoch_and_check_lag(seat, self.member.durable().set.faulty())
         {
-            self.locate(false);
+            self.query_peer_checkpoints(false);
         }
     }
 
@@ -146,7 +146,7 @@ impl RecoveryHandler<'_> {
         }
 
         let newest = answers.values().flatten().max_by_key(|n| n.view).cloned();
-        self.locate(true);
+        self.query_peer_checkpoints(true);
         newest
     }
 
@@ -157,7 +157,7 @@ impl RecoveryHandler<'_> {
         from: PublicKey,
         nonce: Nonce,
         stable: Option<Certificate>,
-    ) -> LocateOutcome {
+    ) -> CheckpointQueryOutcome {
         let quorum = self.member.quorum();
         let unchecked = injected!(self.member, NonceNotChecked);
         let Some(RecoveryStep::Locating {
@@ -166,23 +166,26 @@ impl RecoveryHandler<'_> {
             ..
         }) = self.recovery.step_mut()
         else {
-            return LocateOutcome::Asks;
+            return CheckpointQueryOutcome::Asks;
         };
         if (*asked != nonce && !unchecked) || self.member.durable().set.seat_of(&from).is_none() {
-            return LocateOutcome::Asks;
+            return CheckpointQueryOutcome::Asks;
         }
 
         answers.insert(from, stable);
         if answers.len() < quorum {
-            return LocateOutcome::Asks;
+            return CheckpointQueryOutcome::Asks;
         }
 
         let epoch = self.member.epoch();
         let own = answers.values().flatten().filter(|c| c.vote.epoch == epoch);
         let highest = own.max_by_key(|c| c.vote.sequence).cloned();
         self.recovery.end();
-        let ahead = highest.filter(|c| c.vote.sequence > self.member.stable());
-        ahead.map_or(LocateOutcome::UpToDate, LocateOutcome::Behind)
+        let ahead = highest.filter(|c| c.vote.sequence > self.member.stable_sequence());
+        ahead.map_or(
+            CheckpointQueryOutcome::UpToDate,
+            CheckpointQueryOutcome::Behind,
+        )
     }
 
     /// Starts step 3 of recovery: requests a state transfer to the certified checkpoint.
@@ -191,22 +194,27 @@ impl RecoveryHandler<'_> {
         // start during the startup steps of recovery: leaving them would let the replica vote
         // before a quorum has told it how far the chain is.
         let may_fetch = !self.checkpoints.has_diverged() && !self.recovery.is_starting_up();
-        let Some(certificate) = self.checkpoints.ahead().filter(|_| may_fetch).cloned() else {
+        let Some(certificate) = self
+            .checkpoints
+            .certificate_ahead_of_execution()
+            .filter(|_| may_fetch)
+            .cloned()
+        else {
             return;
         };
 
         let sequence = certificate.vote.sequence;
-        let under_way = self.recovery.awaits(sequence);
+        let under_way = self.recovery.awaits_state_transfer_to(sequence);
         let is_current_epoch = certificate.vote.epoch == self.member.epoch();
         if is_current_epoch && sequence > self.execution.executed() && !under_way {
             self.recovery.set_step(RecoveryStep::Updating { sequence });
-            self.member.push(Output::SyncState(certificate));
+            self.member.push_output(Output::SyncState(certificate));
         }
     }
 
     /// Runs the last step of recovery: requests proposals and votes from the next block up to the high water
     /// mark.
-    pub(crate) fn fetch_pqc(&mut self) {
+    pub(crate) fn fetch_proposals_and_votes(&mut self) {
         let from = self.execution.dispatched().next();
         let to = self.member.high_water_mark();
         if from <= to {
@@ -216,7 +224,7 @@ impl RecoveryHandler<'_> {
 }
 
 /// This replica's position relative to its peers' checkpoints.
-pub(crate) enum LocateOutcome {
+pub(crate) enum CheckpointQueryOutcome {
     /// Fewer than a quorum have responded so far.
     Asks,
     /// No peer reported a later stable checkpoint.

@@ -7,15 +7,15 @@ use crate::message::{Message, NewView, Prepared, ViewChange};
 use crate::outcome::NewViewPlan;
 use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
-use crate::state::batches::Batches;
-use crate::state::member::{Member, injected};
+use crate::state::batches::BatchTracker;
+use crate::state::member::{ReplicaContext, injected};
 use crate::state::view::{CurrentView, Phase};
 
 /// Sends this replica's `ViewChange` and tallies those of all validators.
 pub(crate) struct ViewHandler<'a> {
-    pub(crate) member: &'a mut Member,
+    pub(crate) member: &'a mut ReplicaContext,
     pub(crate) present: &'a mut CurrentView,
-    pub(crate) batches: &'a Batches,
+    pub(crate) batches: &'a BatchTracker,
     pub(crate) archive: &'a ArchivedHeights,
     pub(crate) may_vote: bool,
 }
@@ -51,7 +51,7 @@ impl ViewHandler<'_> {
     }
 
     /// Signs and broadcasts a `ViewChange` for the current view. Returns false if the replica may not vote.
-    pub(crate) fn request_view(&mut self) -> bool {
+    pub(crate) fn broadcast_view_change(&mut self) -> bool {
         let Some(seat) = self.member.seat().filter(|_| self.may_vote) else {
             return false;
         };
@@ -59,7 +59,9 @@ impl ViewHandler<'_> {
         let epoch = self.member.epoch();
         let view = self.member.view();
         let durable = self.member.durable();
-        let above = durable.prepared.range(self.member.stable().next()..);
+        let above = durable
+            .prepared
+            .range(self.member.stable_sequence().next()..);
         let own = above
             .map(|(_, (prepared, _))| prepared)
             .filter(|p| p.certificate.vote.epoch == epoch);
@@ -79,7 +81,7 @@ impl ViewHandler<'_> {
         };
         change.signature = self.member.sign(&change.signing_bytes(self.member.chain()));
 
-        self.present.request_view(change.clone());
+        self.present.record_view_change(change.clone());
         self.member.send(To::All, Message::ViewChange(change));
         true
     }
@@ -116,7 +118,7 @@ impl ViewHandler<'_> {
             .get(change.seat)
             .is_none_or(|known| known.view < change.view)
         {
-            self.present.request_view(change);
+            self.present.record_view_change(change);
         }
         true
     }
@@ -131,8 +133,10 @@ impl ViewHandler<'_> {
             .and_then(|set| set.key(seat))
             .copied()
         {
-            self.member
-                .send(To::One(key), self.archive.report(self.member.epoch()));
+            self.member.send(
+                To::One(key),
+                self.archive.own_height_message(self.member.epoch()),
+            );
         }
     }
 
@@ -179,10 +183,10 @@ impl ViewHandler<'_> {
 
     /// Decides whether to join a view change that fewer than F + 1 validators have been requesting
     /// for a long time. Each join lengthens the wait before the next.
-    pub(crate) fn joins_minority(&mut self) -> bool {
+    pub(crate) fn decide_to_join_minority_view_change(&mut self) -> bool {
         let config = self.member.config();
         let now = self.member.now();
-        let follows = self.may_vote && self.present.has_patience_ended(config, now);
+        let follows = self.may_vote && self.present.is_time_to_join_minority(config, now);
         if follows {
             self.present.record_minority_join(config, now);
         }
@@ -194,7 +198,7 @@ impl ViewHandler<'_> {
     /// Starts the view-change timer once a quorum has asked for this view or a later one. On the new primary,
     /// returns a signed `NewView` as soon as a quorum for this view can be chosen whose batches are all
     /// stored locally.
-    pub(crate) fn tally(&mut self) -> ViewChangeTally {
+    pub(crate) fn tally_view_changes(&mut self) -> ViewChangeTally {
         let Phase::Changing { deadline } = self.present.phase() else {
             return ViewChangeTally::Waits;
         };
@@ -262,7 +266,7 @@ impl ViewHandler<'_> {
 
             let plan = NewViewPlan::of(self.member.epoch(), self.member.durable().base, &chosen);
             let mut proposals = plan.proposals.into_values();
-            let low = self.member.stable();
+            let low = self.member.stable_sequence();
             let lacking = proposals.find(|p| p.sequence > low && !self.batches.has_all(p));
             let Some(lacking) = lacking else {
                 return Some(chosen);

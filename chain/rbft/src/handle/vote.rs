@@ -9,10 +9,10 @@ use crate::ids::{Digest, Epoch, Seat, Sequence, View};
 use crate::io::{Output, To};
 use crate::message::{Committed, Message, Prepared};
 use crate::proposal::Proposal;
-use crate::state::batches::Batches;
-use crate::state::execution::Execution;
+use crate::state::batches::BatchTracker;
+use crate::state::execution::ExecutionProgress;
 use crate::state::log::Log;
-use crate::state::member::{Member, injected};
+use crate::state::member::{ReplicaContext, injected};
 use crate::state::view::CurrentView;
 use crate::vote::{SignedVote, VoteKind};
 
@@ -33,9 +33,9 @@ pub(crate) struct VoteContext {
 
 /// Read-only predicates that decide whether a sequence can advance to its next phase.
 pub(crate) struct VoteRules<'a> {
-    pub(crate) member: &'a Member,
+    pub(crate) member: &'a ReplicaContext,
     pub(crate) log: &'a Log,
-    pub(crate) batches: &'a Batches,
+    pub(crate) batches: &'a BatchTracker,
     pub(crate) context: VoteContext,
 }
 
@@ -43,12 +43,12 @@ impl VoteRules<'_> {
     /// Whether the replica can send a prepare, send a commit, or commit the block at `sequence`.
     #[cfg(feature = "testing")]
     pub(crate) fn may_advance(&self, sequence: Sequence) -> bool {
-        self.may_prepare(sequence).is_some()
-            || self.may_commit(sequence).is_some()
-            || self.may_decide(sequence).is_some()
+        self.proposal_to_prepare(sequence).is_some()
+            || self.prepared_awaiting_commit_vote(sequence).is_some()
+            || self.newly_committed_proposal(sequence).is_some()
     }
 
-    fn own_seat(&self) -> Option<Seat> {
+    fn own_seat_if_voting(&self) -> Option<Seat> {
         self.member
             .seat()
             .filter(|_| self.context.may_vote && self.context.active)
@@ -56,8 +56,8 @@ impl VoteRules<'_> {
 
     /// Returns the proposal at `sequence` and its digest, if this replica can now cast a prepare
     /// vote for it.
-    fn may_prepare(&self, sequence: Sequence) -> Option<(Digest, Proposal)> {
-        let seat = self.own_seat()?;
+    fn proposal_to_prepare(&self, sequence: Sequence) -> Option<(Digest, Proposal)> {
+        let seat = self.own_seat_if_voting()?;
         let VoteContext { floor, high, .. } = self.context;
         let slot = self.log.get(sequence)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
@@ -71,7 +71,7 @@ impl VoteRules<'_> {
         // A vote persisted before a restart is binding: resend that vote, or cast none.
         let conflicts_with_own_vote = || {
             self.member
-                .voted_before(sequence)
+                .persisted_prepare_vote(sequence)
                 .is_some_and(|(_, vote)| vote.vote.digest != *digest)
         };
 
@@ -86,8 +86,8 @@ impl VoteRules<'_> {
 
     /// Returns the proposal with its prepared certificate, if this replica can now cast a commit
     /// vote.
-    fn may_commit(&self, sequence: Sequence) -> Option<Prepared> {
-        let seat = self.own_seat()?;
+    fn prepared_awaiting_commit_vote(&self, sequence: Sequence) -> Option<Prepared> {
+        let seat = self.own_seat_if_voting()?;
         let slot = self
             .log
             .get(sequence)
@@ -107,7 +107,7 @@ impl VoteRules<'_> {
 
     /// Returns the proposal with its commit certificate, if it has a quorum of commit votes and is
     /// not yet marked as committed.
-    fn may_decide(&self, sequence: Sequence) -> Option<Committed> {
+    fn newly_committed_proposal(&self, sequence: Sequence) -> Option<Committed> {
         let slot = self.log.get(sequence).filter(|s| !s.committed)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
         let certificate = self.certify(*digest, &slot.commits)?;
@@ -142,11 +142,11 @@ impl VoteRules<'_> {
 
 /// Records peers' prepare and commit votes, and casts this replica's votes when their conditions are met.
 pub(crate) struct VoteHandler<'a> {
-    pub(crate) member: &'a mut Member,
+    pub(crate) member: &'a mut ReplicaContext,
     pub(crate) present: &'a CurrentView,
     pub(crate) log: &'a mut Log,
-    pub(crate) batches: &'a mut Batches,
-    pub(crate) execution: &'a mut Execution,
+    pub(crate) batches: &'a mut BatchTracker,
+    pub(crate) execution: &'a mut ExecutionProgress,
     pub(crate) context: VoteContext,
 }
 
@@ -163,41 +163,41 @@ impl VoteHandler<'_> {
     /// Handles a prepare or commit vote.
     pub(crate) fn on_vote(&mut self, vote: SignedVote) {
         if self.present.accepts_vote(&vote, self.member) {
-            self.add(vote);
+            self.add_vote(vote);
         }
     }
 
     /// Adds a vote to the log. A conflicting second vote from the same validator is reported as evidence and
     /// not counted.
-    fn add(&mut self, vote: SignedVote) {
-        let first = self.log.add(vote);
+    fn add_vote(&mut self, vote: SignedVote) {
+        let first = self.log.add_vote(vote);
         self.member.check_equivocation(first, vote);
     }
 
     /// Advances a sequence through the prepare and commit phases as far as possible.
-    pub(crate) fn advance(&mut self, sequence: Sequence) {
-        self.prepare(sequence);
-        self.commit(sequence);
-        if let Some(committed) = self.rules().may_decide(sequence) {
+    pub(crate) fn advance_voting_at(&mut self, sequence: Sequence) {
+        self.send_prepare_if_ready(sequence);
+        self.send_commit_if_ready(sequence);
+        if let Some(committed) = self.rules().newly_committed_proposal(sequence) {
             self.commit_block(committed);
         }
     }
 
     /// Sends a prepare vote for the current view's proposal once all its batches are on disk.
-    fn prepare(&mut self, sequence: Sequence) {
-        let Some((digest, proposal)) = self.rules().may_prepare(sequence) else {
+    fn send_prepare_if_ready(&mut self, sequence: Sequence) {
+        let Some((digest, proposal)) = self.rules().proposal_to_prepare(sequence) else {
             return;
         };
 
-        if let Some((_, vote)) = self.member.voted_before(sequence) {
+        if let Some((_, vote)) = self.member.persisted_prepare_vote(sequence) {
             let vote = *vote;
-            self.add(vote);
+            self.add_vote(vote);
             return self.member.send(To::All, Message::Prepare(vote));
         }
 
-        let Some(vote) = self
-            .member
-            .vote(VoteKind::Prepare, self.context.view, sequence, digest)
+        let Some(vote) =
+            self.member
+                .sign_vote(VoteKind::Prepare, self.context.view, sequence, digest)
         else {
             return;
         };
@@ -206,27 +206,27 @@ impl VoteHandler<'_> {
             self.member.send(To::All, Message::Prepare(vote));
         }
         self.member.persist(Record::Accepted { proposal, vote });
-        self.add(vote);
+        self.add_vote(vote);
         self.member.send(To::All, Message::Prepare(vote));
     }
 
     /// Sends a commit vote once the proposal is prepared.
-    fn commit(&mut self, sequence: Sequence) {
-        let Some(prepared) = self.rules().may_commit(sequence) else {
+    fn send_commit_if_ready(&mut self, sequence: Sequence) {
+        let Some(prepared) = self.rules().prepared_awaiting_commit_vote(sequence) else {
             return;
         };
 
         let digest = prepared.certificate.vote.digest;
-        let Some(vote) = self
-            .member
-            .vote(VoteKind::Commit, self.context.view, sequence, digest)
+        let Some(vote) =
+            self.member
+                .sign_vote(VoteKind::Commit, self.context.view, sequence, digest)
         else {
             return;
         };
 
         self.log.mark_prepared(sequence);
         self.member.persist(Record::Prepared { prepared, vote });
-        self.add(vote);
+        self.add_vote(vote);
         self.member.send(To::All, Message::Commit(vote));
     }
 
@@ -236,7 +236,7 @@ impl VoteHandler<'_> {
         let sequence = committed.proposal.sequence;
         let known = sequence <= self.execution.executed()
             || self.member.durable().committed.contains(&sequence);
-        // `u64::MAX` has no successor, so a block there would make `execute` loop forever.
+        // `u64::MAX` has no successor, so a block there would make `dispatch_committed_blocks` loop forever.
         if !known && (sequence > self.member.high_water_mark() || sequence == Sequence(u64::MAX)) {
             return;
         }
@@ -251,7 +251,7 @@ impl VoteHandler<'_> {
     }
 
     /// Dispatches committed blocks for execution in order, stopping at a gap or a missing batch.
-    pub(crate) fn execute(&mut self) {
+    pub(crate) fn dispatch_committed_blocks(&mut self) {
         while let Some(next) = self
             .member
             .durable()
@@ -265,7 +265,7 @@ impl VoteHandler<'_> {
 
             let next = next.clone();
             self.execution.dispatch_next();
-            self.member.push(Output::Execute(next));
+            self.member.push_output(Output::Execute(next));
         }
     }
 }

@@ -19,14 +19,14 @@ impl Rbft {
         change: Option<SetChange>,
         batches: Vec<KnownBatch>,
     ) {
-        self.recovery.start(secret);
+        self.recovery.set_nonce_seed(secret);
         self.schedule_epoch_end(change);
         // Count the archived height from before the restart, in case all validators restart while the archive
         // is unreachable.
         self.archive_handler().record_own_height();
 
         let now = self.member.now();
-        let deadline = now.plus(self.timeout());
+        let deadline = now.plus(self.view_timeout_ms());
         for KnownBatch {
             digest,
             origin,
@@ -39,7 +39,7 @@ impl Rbft {
                 self.batches
                     .mark_executed(&digest, self.execution.executed());
             }
-            self.batches.refresh_ready(&digest, &self.log);
+            self.batches.refresh_proposable(&digest, &self.log);
         }
 
         // Committed blocks will be executed again, so their batches need no new proposal.
@@ -78,7 +78,7 @@ impl Rbft {
         }
 
         // The engine's state is that of the stable checkpoint, so the blocks above it are executed again.
-        self.recovery_handler().negotiate();
+        self.recovery_handler().query_current_view();
     }
 
     /// Enters the view of a `NewView`. The proposals derived from its `ViewChange` messages serve as
@@ -97,21 +97,21 @@ impl Rbft {
         }
 
         self.member.persist(Record::Entered(new_view));
-        self.present.begin(self.view());
+        self.present.activate_view(self.view());
         self.apply_new_view_plan(plan);
         self.batch_handler().drop_over_quota();
 
-        let deadline = self.member.now().plus(self.timeout());
+        let deadline = self.member.now().plus(self.view_timeout_ms());
         self.batches.restart_timeouts(deadline);
         self.timers.progress.set(deadline);
-        self.batch_handler().resend_stored();
+        self.batch_handler().reannounce_stored_batches();
     }
 
     /// Replaces the log with the pre-prepares that a new view starts with, and applies the view's
     /// checkpoint.
     fn apply_new_view_plan(&mut self, plan: NewViewPlan) {
         self.batch_handler().truncate_log(Sequence(u64::MAX));
-        self.present.begin_at(plan.from);
+        self.present.set_start_sequence(plan.from);
         let last = plan
             .proposals
             .keys()
@@ -138,25 +138,27 @@ impl Rbft {
     pub(super) fn schedule_epoch_end(&mut self, change: Option<SetChange>) {
         let Some(change) = change else { return };
         let end = if injected!(self.member, EarlyEpoch) {
-            self.member.config().boundary_from(change.asked.next())
+            self.member
+                .config()
+                .checkpoint_boundary_at_or_after(change.asked.next())
         } else {
             self.member.config().epoch_end(change.asked)
         };
         // Ignore a change that has already taken effect. The ledger state after an epoch's last
         // block still reports the validator set change that ended that epoch.
         if end > self.member.durable().base {
-            self.agenda.end_epoch(end, change);
+            self.agenda.schedule_epoch_end(end, change);
         }
     }
 
     /// Starts the next epoch, once the last checkpoint of the current one is stable.
     pub(super) fn begin_epoch(&mut self, ended: Certificate) {
-        let Some((base, change)) = self.agenda.take_ending() else {
+        let Some((base, change)) = self.agenda.take_pending_epoch_change() else {
             return;
         };
 
         let next = Epoch(self.epoch().0 + 1);
-        let set = change.set.in_epoch(next);
+        let set = change.set.with_epoch(next);
         let own = |(key, nonce): &(PublicKey, Nonce)| {
             *key == self.member.key() && self.member.durable().amnesia == Some(*nonce)
         };
@@ -183,8 +185,8 @@ impl Rbft {
                 .plus(self.member.config().request_timeout_ms),
         );
 
-        self.member.push(Output::Epoch(set));
-        self.batch_handler().resend_stored();
+        self.member.push_output(Output::Epoch(set));
+        self.batch_handler().reannounce_stored_batches();
         // The new validator set needs this replica's archived height.
         self.resend_checkpoint();
     }

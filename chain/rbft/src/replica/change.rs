@@ -2,7 +2,7 @@
 
 use super::Rbft;
 use crate::certificate::Certificate;
-use crate::handle::recovery::LocateOutcome;
+use crate::handle::recovery::CheckpointQueryOutcome;
 use crate::handle::view_change::ViewChangeTally;
 use crate::ids::{Nonce, Sequence, View};
 use crate::io::{To, ViewCause};
@@ -20,13 +20,13 @@ impl Rbft {
                 cause,
             ));
             self.batch_handler().truncate_log(Sequence(u64::MAX));
-            self.request_view();
+            self.request_view_change();
         }
     }
 
     /// Broadcasts a `ViewChange` for the current view, then checks for a quorum.
-    pub(super) fn request_view(&mut self) {
-        if self.view_handler().request_view() {
+    pub(super) fn request_view_change(&mut self) {
+        if self.view_handler().broadcast_view_change() {
             self.tally_view_changes();
         }
     }
@@ -34,9 +34,9 @@ impl Rbft {
     /// Tallies the `ViewChange` messages. The new primary then starts its view, or fetches the
     /// batches that it lacks.
     pub(super) fn tally_view_changes(&mut self) {
-        match self.view_handler().tally() {
+        match self.view_handler().tally_view_changes() {
             ViewChangeTally::Waits => {}
-            ViewChangeTally::Lacks => self.batch_handler().fetch(),
+            ViewChangeTally::Lacks => self.batch_handler().fetch_missing_batches(),
             ViewChangeTally::Begins(new_view) => {
                 self.enter_view(new_view.clone());
                 self.member.send(To::All, Message::NewView(new_view));
@@ -54,7 +54,9 @@ impl Rbft {
 
         if let Some(view) = self.view_handler().view_to_join() {
             self.change_view(view, ViewCause::Others);
-        } else if !self.is_waiting_for_the_archive() && self.view_handler().joins_minority() {
+        } else if !self.is_waiting_for_the_archive()
+            && self.view_handler().decide_to_join_minority_view_change()
+        {
             self.change_view(self.view().next(), ViewCause::Others);
         }
         self.tally_view_changes();
@@ -91,18 +93,18 @@ impl Rbft {
         stable: Option<Certificate>,
     ) {
         match self.recovery_handler().on_recovery(from, nonce, stable) {
-            LocateOutcome::Asks => return,
-            LocateOutcome::UpToDate => {}
-            LocateOutcome::Behind(certificate) => {
+            CheckpointQueryOutcome::Asks => return,
+            CheckpointQueryOutcome::UpToDate => {}
+            CheckpointQueryOutcome::Behind(certificate) => {
                 self.on_checkpoint_certified(certificate);
                 self.recovery_handler().start_state_transfer();
             }
         }
 
-        self.recovery_handler().fetch_pqc();
+        self.recovery_handler().fetch_proposals_and_votes();
         // Resume a view change that a restart interrupted.
         if !self.present.is_active() {
-            self.request_view();
+            self.request_view_change();
         }
     }
 

@@ -1,7 +1,7 @@
 //! Constructs each handler from the parts of the replica that it needs.
 
 use super::Rbft;
-use crate::handle::answer::AnswerHandler;
+use crate::handle::answer::PeerRequestHandler;
 use crate::handle::archive::ArchiveHandler;
 use crate::handle::batch::BatchHandler;
 use crate::handle::checkpoint::CheckpointHandler;
@@ -35,7 +35,7 @@ impl Rbft {
             agenda: &self.agenda,
             executed: self.execution.executed(),
             handed_out: self.execution.dispatched(),
-            archived: self.archive.own(),
+            archived: self.archive.own_height(),
             context,
         }
     }
@@ -91,8 +91,8 @@ impl Rbft {
         }
     }
 
-    pub(crate) fn answer_handler(&mut self, to: PublicKey) -> AnswerHandler<'_> {
-        AnswerHandler {
+    pub(crate) fn answer_handler(&mut self, to: PublicKey) -> PeerRequestHandler<'_> {
+        PeerRequestHandler {
             member: &mut self.member,
             log: &self.log,
             batches: &self.batches,

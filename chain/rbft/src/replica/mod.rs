@@ -19,13 +19,13 @@ use crate::ids::{ChainId, Digest, Epoch, Sequence, Time, View};
 use crate::io::{Input, Output, ViewCause};
 use crate::message::Message;
 use crate::signature::{PublicKey, Signer};
-use crate::state::agenda::Agenda;
+use crate::state::agenda::EmptyBlockSchedule;
 use crate::state::archive::ArchivedHeights;
-use crate::state::batches::Batches;
+use crate::state::batches::BatchTracker;
 use crate::state::checkpoints::Checkpoints;
-use crate::state::execution::Execution;
+use crate::state::execution::ExecutionProgress;
 use crate::state::log::Log;
-use crate::state::member::{Member, injected};
+use crate::state::member::{ReplicaContext, injected};
 use crate::state::proposer::Proposer;
 use crate::state::recovery::{Recovery, RecoveryStep};
 use crate::state::timers::Timers;
@@ -34,18 +34,18 @@ use crate::validators::ValidatorSet;
 
 /// The consensus state machine of one replica.
 pub struct Rbft {
-    pub(crate) member: Member,
+    pub(crate) member: ReplicaContext,
     pub(crate) present: CurrentView,
     pub(crate) log: Log,
     /// The voting conditions when every sequence in the log was last checked for a possible vote.
     /// If the conditions change, every sequence is checked again.
     last_scan_context: Option<VoteContext>,
-    pub(crate) batches: Batches,
+    pub(crate) batches: BatchTracker,
     pub(crate) proposer: Proposer,
-    pub(crate) execution: Execution,
+    pub(crate) execution: ExecutionProgress,
     archive: ArchivedHeights,
     pub(crate) checkpoints: Checkpoints,
-    agenda: Agenda,
+    agenda: EmptyBlockSchedule,
     pub(crate) recovery: Recovery,
     timers: Timers,
     /// Number of view changes requested since startup, and the cause of the last one.
@@ -67,16 +67,16 @@ impl Rbft {
             present: CurrentView::new(durable.view, durable.is_active(), durable.base),
             log: Log::default(),
             last_scan_context: None,
-            batches: Batches::new(durable.set.faulty() + 1),
+            batches: BatchTracker::new(durable.set.faulty() + 1),
             proposer: Proposer::new(executed.next()),
-            execution: Execution::new(executed),
+            execution: ExecutionProgress::new(executed),
             archive: ArchivedHeights::new(durable.archived),
             checkpoints: Checkpoints::default(),
-            agenda: Agenda::default(),
+            agenda: EmptyBlockSchedule::default(),
             recovery: Recovery::default(),
             timers: Timers::new(),
             last_view_change: None,
-            member: Member::new(chain, config, own, durable),
+            member: ReplicaContext::new(chain, config, own, durable),
         })
     }
 
@@ -106,7 +106,7 @@ impl Rbft {
                     self.recovery_handler().record_later_epoch(seat);
                 }
             }
-            Input::Submit(batch) => self.batch_handler().submit(batch),
+            Input::Submit(batch) => self.batch_handler().submit_own_batch(batch),
             Input::BatchStored { digest, done } => {
                 if self.batch_handler().on_stored(digest, done) {
                     self.tally_view_changes();
@@ -141,7 +141,9 @@ impl Rbft {
                 let digest = digest.unwrap_or_else(|| batch.digest());
                 self.batch_handler().on_batch(from, digest, batch);
             }
-            Message::Stored(digests) => self.batch_handler().record_stored(&from, &digests),
+            Message::Stored(digests) => self
+                .batch_handler()
+                .record_peer_stored_batches(&from, &digests),
             Message::FetchBatches(digests) => self.answer_handler(from).on_fetch_batches(digests),
             Message::PrePrepare { proposal, vote } => {
                 self.propose_handler().on_pre_prepare(proposal, vote)
@@ -150,7 +152,7 @@ impl Rbft {
             Message::Checkpoint { vote, persisted } => self.on_checkpoint(&from, vote, persisted),
             Message::Archived { epoch, persisted } => self
                 .archive_handler()
-                .record_height(&from, epoch, persisted),
+                .record_peer_height(&from, epoch, persisted),
             Message::ViewChange(change) => self.on_view_change(&from, change),
             Message::NewView(new_view) => self.on_new_view(new_view),
             Message::Negotiate { nonce, epoch, view } => {
@@ -196,8 +198,8 @@ impl Rbft {
         let mut votes = self.vote_handler();
         touched
             .into_iter()
-            .for_each(|sequence| votes.advance(sequence));
-        votes.execute();
+            .for_each(|sequence| votes.advance_voting_at(sequence));
+        votes.dispatch_committed_blocks();
 
         self.propose_handler().propose();
     }
@@ -224,8 +226,8 @@ impl Rbft {
         // fault.
         let overdue = || {
             self.batches
-                .deadline()
-                .map(|at| at.max(self.timers.forward.at().unwrap_or_default()))
+                .earliest_deadline()
+                .map(|at| at.max(self.timers.forward.deadline().unwrap_or_default()))
         };
         let batches = if self.is_waiting_for_the_archive() {
             None
@@ -234,9 +236,9 @@ impl Rbft {
         };
 
         let timers = [
-            self.timers.resend.at(),
-            self.timers.progress.at(),
-            self.idle_deadline(),
+            self.timers.resend.deadline(),
+            self.timers.progress.deadline(),
+            self.empty_block_deadline(),
         ];
         timers
             .into_iter()
@@ -247,25 +249,27 @@ impl Rbft {
 
     /// Returns when an idle primary should propose an empty block, or `None` if none is needed or it is
     /// already due.
-    fn idle_deadline(&self) -> Option<Time> {
+    fn empty_block_deadline(&self) -> Option<Time> {
         let member = &self.member;
         let executed = self.execution.executed();
         let proposes = self.present.is_active() && member.is_primary() && self.takes_part();
-        let short = self
-            .agenda
-            .is_short_of_a_boundary(member, executed, self.archive.own());
+        let short = self.agenda.needs_blocks_for_checkpoint_or_epoch_end(
+            member,
+            executed,
+            self.archive.own_height(),
+        );
         let wanted = if short {
             Some(member.now())
         } else {
-            self.agenda.wake_at()
+            self.agenda.scheduled_block_time()
         };
 
-        let at = wanted?.max(self.proposer.idle_until(member.config()));
+        let at = wanted?.max(self.proposer.earliest_empty_block_time(member.config()));
         (proposes && at > member.now() && self.proposer.has_all_executed(executed)).then_some(at)
     }
 
     /// Returns the time that the current view has to make progress, in milliseconds.
-    fn timeout(&self) -> u64 {
+    fn view_timeout_ms(&self) -> u64 {
         self.present.timeout(self.member.config())
     }
 
@@ -286,7 +290,7 @@ impl Rbft {
     /// Sets the time at which a block is needed even without batches, as of the last executed block. `None`
     /// clears it.
     pub fn set_wake_at(&mut self, at: Option<Time>) {
-        self.agenda.set_wake_at(at);
+        self.agenda.set_scheduled_block_time(at);
     }
 
     /// Returns the current epoch.
@@ -306,7 +310,7 @@ impl Rbft {
 
     /// Returns the sequence of the stable checkpoint.
     pub fn stable(&self) -> Sequence {
-        self.member.stable()
+        self.member.stable_sequence()
     }
 
     /// Returns the validator set of the current epoch.
@@ -371,7 +375,7 @@ impl Rbft {
     /// Returns the archived height that F + 1 validators, and so at least one correct validator, have
     /// reported.
     pub fn agreed_archived(&self) -> Sequence {
-        self.archive.agreed()
+        self.archive.agreed_height()
     }
 
     /// Whether the chain is paused because the archive lags by `archive_bound` blocks. It waits rather than
@@ -380,7 +384,7 @@ impl Rbft {
         self.execution.executed().next()
             > self
                 .archive
-                .agreed()
+                .agreed_height()
                 .plus(self.member.config().archive_bound)
     }
 
@@ -395,7 +399,7 @@ impl Rbft {
     fn voting_floor(&self) -> Sequence {
         let ahead = self
             .checkpoints
-            .ahead()
+            .certificate_ahead_of_execution()
             .map_or(Sequence(0), |c| c.vote.sequence);
         self.member.durable().low().max(ahead)
     }
@@ -407,7 +411,7 @@ impl Rbft {
         let end = self.epoch_end().unwrap_or(Sequence(u64::MAX));
         let archive = self
             .archive
-            .agreed()
+            .agreed_height()
             .plus(self.member.config().archive_bound);
         // `u64::MAX` has no successor, so a primary that proposed up to it would loop forever.
         let last = Sequence(u64::MAX - 1);

@@ -19,7 +19,7 @@ impl Rbft {
             return;
         }
 
-        self.execution.reach(sequence);
+        self.execution.mark_executed_up_to(sequence);
         self.timers.checkpoint_query.set(
             self.member
                 .now()
@@ -28,12 +28,17 @@ impl Rbft {
         self.timers.progress.stop();
         self.present.on_progress();
         self.recovery.on_progress();
-        self.recovery.on_reached(sequence);
+        self.recovery.end_transfer_if_reached(sequence);
 
         self.schedule_epoch_end(change);
-        if self.member.config().is_boundary(sequence) || self.checkpoints.is_requested(sequence) {
-            self.agenda.reach_checkpoint(sequence);
-            if let Some(certificate) = self.checkpoint_handler().on_reached(sequence, state) {
+        if self.member.config().is_checkpoint_boundary(sequence)
+            || self.checkpoints.is_requested(sequence)
+        {
+            self.agenda.record_checkpoint(sequence);
+            if let Some(certificate) = self
+                .checkpoint_handler()
+                .on_checkpoint_reached(sequence, state)
+            {
                 self.on_checkpoint_certified(certificate);
             }
         }
@@ -50,36 +55,36 @@ impl Rbft {
         let sequence = certificate.vote.sequence;
         let digest = certificate.vote.digest;
         if sequence <= self.execution.executed() || certificate.vote.epoch != self.epoch() {
-            return self.recovery.on_reached(sequence);
+            return self.recovery.end_transfer_if_reached(sequence);
         }
 
-        self.execution.reach(sequence);
+        self.execution.mark_executed_up_to(sequence);
         self.proposer.skip_to(sequence.next());
         self.checkpoints.put_state(sequence, digest);
         done.iter()
             .for_each(|batch| self.batches.mark_executed(batch, sequence));
         self.schedule_epoch_end(change);
-        self.recovery.on_reached(sequence);
+        self.recovery.end_transfer_if_reached(sequence);
 
-        self.make_stable(certificate);
+        self.make_checkpoint_stable(certificate);
         self.stabilize_reached_checkpoint();
         self.timers.progress.stop();
 
         // The other replicas have advanced during the transfer.
-        self.recovery_handler().fetch_pqc();
+        self.recovery_handler().fetch_proposals_and_votes();
         self.sync_if_beyond_window();
     }
 
     /// Handles `Input::Archived`, and broadcasts the new height because the chain may be waiting for it.
     pub(super) fn on_archived(&mut self, sequence: Sequence) {
         if self.archive_handler().raise_own_height(sequence) {
-            self.batch_handler().prune();
+            self.batch_handler().prune_archived_batches();
             self.resend_checkpoint();
         }
     }
 
     pub(super) fn resend_checkpoint(&mut self) {
-        if let Some(certificate) = self.checkpoint_handler().resend() {
+        if let Some(certificate) = self.checkpoint_handler().resend_checkpoint_vote() {
             self.on_checkpoint_certified(certificate);
         }
     }
@@ -93,10 +98,10 @@ impl Rbft {
             return;
         }
         if sequence <= self.execution.executed() {
-            return self.make_stable(certificate);
+            return self.make_checkpoint_stable(certificate);
         }
 
-        self.checkpoints.certified_ahead(certificate);
+        self.checkpoints.record_certificate_ahead(certificate);
         self.timers.progress.set_no_later_than(
             self.member
                 .now()
@@ -113,7 +118,7 @@ impl Rbft {
         if self.recovery.step().is_none()
             && self
                 .checkpoints
-                .ahead()
+                .certificate_ahead_of_execution()
                 .is_some_and(|c| c.vote.sequence > end)
         {
             self.recovery_handler().start_state_transfer();
@@ -121,14 +126,17 @@ impl Rbft {
     }
 
     fn stabilize_reached_checkpoint(&mut self) {
-        if let Some(certificate) = self.checkpoints.take_reached(self.execution.executed()) {
-            self.make_stable(certificate);
+        if let Some(certificate) = self
+            .checkpoints
+            .take_certificate_if_executed(self.execution.executed())
+        {
+            self.make_checkpoint_stable(certificate);
         }
     }
 
     /// Makes a certified checkpoint stable, prunes the log and batches, and starts the next epoch
     /// if this one ends here. Reports divergence instead if the local state digest differs.
-    fn make_stable(&mut self, certificate: Certificate) {
+    fn make_checkpoint_stable(&mut self, certificate: Certificate) {
         let sequence = certificate.vote.sequence;
         let theirs = certificate.vote.digest;
         if sequence <= self.stable() {
@@ -138,7 +146,7 @@ impl Rbft {
         match self.checkpoints.state_at(sequence) {
             Some(ours) if ours != theirs => {
                 if self.checkpoints.mark_diverged() {
-                    self.member.push(Output::Diverged {
+                    self.member.push_output(Output::Diverged {
                         sequence,
                         ours,
                         theirs,
@@ -153,10 +161,10 @@ impl Rbft {
         }
 
         self.member.persist(Record::Stable(certificate.clone()));
-        self.batches.prune_late(sequence);
+        self.batches.prune_committed_before_stored(sequence);
         self.batch_handler().truncate_log(sequence);
         self.checkpoints.prune(sequence);
-        self.batch_handler().prune();
+        self.batch_handler().prune_archived_batches();
 
         if self.epoch_end() == Some(sequence) {
             self.begin_epoch(certificate);

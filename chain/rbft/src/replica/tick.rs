@@ -1,7 +1,7 @@
 //! Handles timer ticks: timeouts, and retransmission of messages that may have been lost.
 
 use super::Rbft;
-use crate::handle::batch::Overdue;
+use crate::handle::batch::OverdueBatchOutcome;
 use crate::io::{Output, ViewCause};
 use crate::state::member::injected;
 use crate::state::view::Phase;
@@ -9,7 +9,7 @@ use crate::state::view::Phase;
 impl Rbft {
     pub(super) fn tick(&mut self) {
         let now = self.member.now();
-        let next = now.plus(self.timeout());
+        let next = now.plus(self.view_timeout_ms());
         if let Phase::Changing {
             deadline: Some(deadline),
         } = self.present.phase()
@@ -22,12 +22,14 @@ impl Rbft {
             match self.batch_handler().forward_overdue(next) {
                 // Check whether this replica is lagging. Otherwise it would blame the primary and start a
                 // view change that no other replica joins.
-                Overdue::Forwarded
+                OverdueBatchOutcome::Forwarded
                     if self.present.is_active() && self.recovery.step().is_none() =>
                 {
-                    self.recovery_handler().locate(false);
+                    self.recovery_handler().query_peer_checkpoints(false);
                 }
-                Overdue::PassedOver if self.checkpoints.ahead().is_none() => {
+                OverdueBatchOutcome::PassedOver
+                    if self.checkpoints.certificate_ahead_of_execution().is_none() =>
+                {
                     self.suspect_primary(ViewCause::PassedOver)
                 }
                 _ => {}
@@ -42,7 +44,7 @@ impl Rbft {
             self.timers
                 .resend
                 .set(now.plus(self.member.config().resend_ms));
-            self.resend();
+            self.retransmit_messages();
         }
     }
 
@@ -57,9 +59,9 @@ impl Rbft {
     fn on_progress_timeout(&mut self) {
         self.timers
             .progress
-            .set(self.member.now().plus(self.timeout()));
+            .set(self.member.now().plus(self.view_timeout_ms()));
 
-        if self.checkpoints.ahead().is_some() {
+        if self.checkpoints.certificate_ahead_of_execution().is_some() {
             return self.recovery_handler().start_state_transfer();
         }
         // Local execution is slow, which is not the primary's fault.
@@ -71,7 +73,7 @@ impl Rbft {
             .log
             .slots()
             .any(|s| s.proposal.is_some() && !s.committed);
-        let due = self.needs_block() || has_uncommitted || self.has_gap();
+        let due = self.needs_block() || has_uncommitted || self.has_gap_in_committed_blocks();
         if !due || self.is_waiting_for_the_archive() {
             return self.timers.progress.stop();
         }
@@ -79,11 +81,11 @@ impl Rbft {
         // This replica may simply have missed the block before the later committed ones, so ask the
         // peers before suspecting the primary.
         if !has_uncommitted
-            && self.has_gap()
+            && self.has_gap_in_committed_blocks()
             && self.recovery.try_start_gap_query()
             && self.recovery.step().is_none()
         {
-            return self.recovery_handler().locate(false);
+            return self.recovery_handler().query_peer_checkpoints(false);
         }
 
         if self.present.is_active() {
@@ -94,7 +96,7 @@ impl Rbft {
     /// Whether a committed block follows an uncommitted sequence. No request timer covers such a gap, so a
     /// primary could halt the chain by skipping a sequence. The next view fills it with a null request (PBFT
     /// section 4.4).
-    fn has_gap(&self) -> bool {
+    fn has_gap_in_committed_blocks(&self) -> bool {
         let next = self.execution.dispatched().next();
         let committed = &self.member.durable().committed;
         committed
@@ -104,35 +106,41 @@ impl Rbft {
     }
 
     fn needs_block(&self) -> bool {
-        self.agenda
-            .needs_block(&self.member, self.execution.executed(), self.archive.own())
+        self.agenda.needs_block(
+            &self.member,
+            self.execution.executed(),
+            self.archive.own_height(),
+        )
     }
 
     /// Retransmits messages that may have been lost.
-    fn resend(&mut self) {
+    fn retransmit_messages(&mut self) {
         let now = self.member.now();
-        self.recovery_handler().resend();
+        self.recovery_handler().resend_recovery_request();
         if !self.present.is_active() {
-            self.request_view();
+            self.request_view_change();
         }
 
         // Ask the peers for their checkpoints even during a state transfer: they may have moved to
         // a later checkpoint and pruned the requested state.
-        if self.timers.checkpoint_query.is_due(now) && !self.recovery.is_asking() {
-            self.recovery_handler().locate(false);
+        if self.timers.checkpoint_query.is_due(now) && !self.recovery.is_awaiting_responses() {
+            self.recovery_handler().query_peer_checkpoints(false);
         }
 
-        self.batch_handler().fetch();
-        let has_uncommitted = self.log.slots().any(|s| !s.committed) || self.has_gap();
-        if has_uncommitted || self.checkpoints.ahead().is_some() {
-            self.recovery_handler().fetch_pqc();
+        self.batch_handler().fetch_missing_batches();
+        let has_uncommitted =
+            self.log.slots().any(|s| !s.committed) || self.has_gap_in_committed_blocks();
+        if has_uncommitted || self.checkpoints.certificate_ahead_of_execution().is_some() {
+            self.recovery_handler().fetch_proposals_and_votes();
         }
 
-        let due = has_uncommitted || self.needs_block() || self.checkpoints.ahead().is_some();
+        let due = has_uncommitted
+            || self.needs_block()
+            || self.checkpoints.certificate_ahead_of_execution().is_some();
         if due {
-            self.timers.progress.start(now.plus(self.timeout()));
+            self.timers.progress.start(now.plus(self.view_timeout_ms()));
         }
-        self.propose_handler().resend();
+        self.propose_handler().resend_oldest_pre_prepare();
 
         let is_at_epoch_start =
             self.execution.executed() == self.member.durable().base && self.epoch().0 > 0;
@@ -147,7 +155,7 @@ impl Rbft {
             self.timers
                 .rejoin
                 .set(now.plus(self.member.config().request_timeout_ms));
-            self.member.push(Output::Rejoin(nonce));
+            self.member.push_output(Output::Rejoin(nonce));
         }
     }
 }

@@ -25,17 +25,17 @@ impl ArchivedHeights {
     }
 
     /// Returns the height up to which this replica has seen the chain archived.
-    pub(crate) fn own(&self) -> Sequence {
+    pub(crate) fn own_height(&self) -> Sequence {
         self.own
     }
 
     /// Returns the height up to which at least one correct validator has seen the chain archived.
-    pub(crate) fn agreed(&self) -> Sequence {
+    pub(crate) fn agreed_height(&self) -> Sequence {
         self.agreed
     }
 
     /// Builds the message that reports this replica's archived height.
-    pub(crate) fn report(&self, epoch: Epoch) -> Message {
+    pub(crate) fn own_height_message(&self, epoch: Epoch) -> Message {
         Message::Archived {
             epoch,
             persisted: self.own,

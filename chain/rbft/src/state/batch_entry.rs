@@ -75,22 +75,23 @@ impl BatchEntry {
     }
 
     /// Whether the batch is on disk and not yet committed.
-    pub(crate) fn is_waiting(&self) -> bool {
+    pub(crate) fn is_awaiting_commit(&self) -> bool {
         self.stored && self.done_at.is_none()
     }
 
     /// Returns the batch's key in the index of uncommitted batches, or `None` if the batch is
     /// already committed or executed.
-    fn uncommitted_key(&self) -> Option<AccountEntry> {
+    fn uncommitted_key(&self) -> Option<QuotaQueueKey> {
         self.done_at.is_none().then_some((self.account, self.turn))
     }
 
-    fn ready_key(&self) -> Option<AccountEntry> {
-        (self.is_waiting() && self.is_proposable).then_some((self.account, self.turn))
+    fn ready_key(&self) -> Option<QuotaQueueKey> {
+        (self.is_awaiting_commit() && self.is_proposable).then_some((self.account, self.turn))
     }
 
     fn deadline_key(&self) -> Option<(Time, u64)> {
-        self.is_waiting().then_some((self.deadline, self.turn))
+        self.is_awaiting_commit()
+            .then_some((self.deadline, self.turn))
     }
 
     fn committed_key(&self) -> Option<(Sequence, u64)> {
@@ -99,7 +100,7 @@ impl BatchEntry {
 }
 
 /// An account, and a batch's position in the arrival order.
-type AccountEntry = (QuotaAccount, u64);
+type QuotaQueueKey = (QuotaAccount, u64);
 
 /// Batch digests per account, in arrival order. Empty accounts are removed.
 pub(crate) type AccountQueues = BTreeMap<QuotaAccount, BTreeMap<u64, Digest>>;
@@ -127,7 +128,7 @@ impl BatchIndexes {
         new: Option<&BatchEntry>,
     ) {
         let both =
-            |key: fn(&BatchEntry) -> Option<AccountEntry>| (old.and_then(key), new.and_then(key));
+            |key: fn(&BatchEntry) -> Option<QuotaQueueKey>| (old.and_then(key), new.and_then(key));
         requeue(
             &mut self.uncommitted,
             digest,
@@ -155,7 +156,7 @@ impl BatchIndexes {
 fn requeue(
     queues: &mut AccountQueues,
     digest: Digest,
-    (old, new): (Option<AccountEntry>, Option<AccountEntry>),
+    (old, new): (Option<QuotaQueueKey>, Option<QuotaQueueKey>),
 ) {
     if old == new {
         return;

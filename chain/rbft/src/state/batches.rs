@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use super::batch_entry::{BatchEntry, BatchIndexes, QuotaAccount, TimeoutStage};
 use super::log::Log;
-use super::reports::Reports;
+use super::reports::StoredBatchReports;
 use crate::ids::{Digest, Seat, Sequence, Time};
 use crate::proposal::Proposal;
 use crate::signature::PublicKey;
@@ -28,12 +28,12 @@ pub(crate) enum OfferOutcome {
 
 /// All batches that a replica holds, and its peers' reports about batches.
 #[derive(Debug)]
-pub(crate) struct Batches {
+pub(crate) struct BatchTracker {
     held: BTreeMap<Digest, BatchEntry>,
     indexes: BatchIndexes,
     /// Counter that assigns positions in the arrival order.
     arrival_counter: u64,
-    reports: Reports,
+    reports: StoredBatchReports,
     /// Number of validators, including this one, that must have a batch before it is proposed.
     min_holders: usize,
     /// Commit sequences of batches that were committed before they reached the disk.
@@ -44,13 +44,13 @@ pub(crate) struct Batches {
     fetch_rounds: usize,
 }
 
-impl Batches {
+impl BatchTracker {
     /// Creates an empty table. `enough` validators must report having a batch before it may be proposed.
     pub(crate) fn new(enough: usize) -> Self {
         let held = BTreeMap::new();
         let tables = BatchIndexes::default();
         let turns = 0;
-        let reports = Reports::default();
+        let reports = StoredBatchReports::default();
         let late = BTreeMap::new();
         Self {
             held,
@@ -66,7 +66,7 @@ impl Batches {
 
     /// Accepts a new batch if `account` has fewer than `quota` uncommitted batches. The caller must store it
     /// if the result is `New`.
-    pub(crate) fn offer(
+    pub(crate) fn accept_within_quota(
         &mut self,
         digest: Digest,
         account: QuotaAccount,
@@ -96,13 +96,13 @@ impl Batches {
             return OfferOutcome::Full;
         }
 
-        self.hold(digest, account);
+        self.insert_entry(digest, account);
         OfferOutcome::New
     }
 
     /// Accepts a batch over quota because a proposal lists it.
     pub(crate) fn accept_over_quota(&mut self, digest: Digest) {
-        self.hold(digest, QuotaAccount::Lent);
+        self.insert_entry(digest, QuotaAccount::Lent);
     }
 
     /// Registers a batch found on disk at startup, ignoring quotas.
@@ -114,12 +114,12 @@ impl Batches {
         deadline: Time,
     ) {
         if !self.held.contains_key(&digest) {
-            self.hold(digest, own.map_or(QuotaAccount::Found, QuotaAccount::Made));
+            self.insert_entry(digest, own.map_or(QuotaAccount::Found, QuotaAccount::Made));
             self.mark_stored(&digest, now, deadline);
         }
     }
 
-    fn hold(&mut self, digest: Digest, account: QuotaAccount) {
+    fn insert_entry(&mut self, digest: Digest, account: QuotaAccount) {
         self.arrival_counter += 1;
         let held = BatchEntry::new(account, self.arrival_counter);
         self.indexes.update(digest, None, Some(&held));
@@ -161,19 +161,23 @@ impl Batches {
 
     /// Recomputes whether a batch is ready to be proposed: enough validators have it, and no proposal in the
     /// current view lists it.
-    pub(crate) fn refresh_ready(&mut self, digest: &Digest, log: &Log) {
-        let Some(held) = self.held.get(digest).filter(|held| held.is_waiting()) else {
+    pub(crate) fn refresh_proposable(&mut self, digest: &Digest, log: &Log) {
+        let Some(held) = self
+            .held
+            .get(digest)
+            .filter(|held| held.is_awaiting_commit())
+        else {
             return;
         };
 
-        let free = self.reports.count(digest) + 1 >= self.min_holders && !log.lists(digest);
+        let free = self.reports.count(digest) + 1 >= self.min_holders && !log.lists_batch(digest);
         if held.is_proposable != free {
             self.update_entry(digest, |held| held.is_proposable = free);
         }
     }
 
     /// Whether the batch has been received, even if it is not yet on disk.
-    pub(crate) fn knows(&self, digest: &Digest) -> bool {
+    pub(crate) fn has_received(&self, digest: &Digest) -> bool {
         self.held.contains_key(digest)
     }
 
@@ -205,7 +209,12 @@ impl Batches {
 
     /// Records that a peer has these batches, keeping at most `limit` reports per peer. Skips committed
     /// batches. Returns the batches that now have just enough reports to be proposed.
-    pub(crate) fn report(&mut self, seat: Seat, digests: &[Digest], limit: usize) -> Vec<Digest> {
+    pub(crate) fn record_stored_by_peer(
+        &mut self,
+        seat: Seat,
+        digests: &[Digest],
+        limit: usize,
+    ) -> Vec<Digest> {
         let mut enough = Vec::new();
         for digest in digests {
             let held = self.held.get(digest);
@@ -232,7 +241,7 @@ impl Batches {
     }
 
     /// Returns the peers that report having the batch.
-    pub(crate) fn reporters(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
+    pub(crate) fn peers_with_batch(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
         self.reports.seats(digest)
     }
 
@@ -243,7 +252,7 @@ impl Batches {
 
     /// Picks up to `limit` batches for a proposal, round-robin over the accounts. Each is stored locally,
     /// reported by enough validators, and neither proposed nor committed.
-    pub(crate) fn choose(&self, limit: usize) -> Vec<Digest> {
+    pub(crate) fn choose_for_proposal(&self, limit: usize) -> Vec<Digest> {
         let mut queues: Vec<_> = self.indexes.ready.values().map(BTreeMap::values).collect();
         let mut chosen = Vec::new();
         loop {
@@ -289,13 +298,13 @@ impl Batches {
     }
 
     /// Forgets the batches that were committed before they were stored, up to a stable checkpoint.
-    pub(crate) fn prune_late(&mut self, up_to: Sequence) {
+    pub(crate) fn prune_committed_before_stored(&mut self, up_to: Sequence) {
         self.committed_before_stored
             .retain(|_, sequence| *sequence > up_to);
     }
 
     /// Returns the stored batches that were accepted over quota for a proposal.
-    pub(crate) fn over_quota(&self) -> Vec<Digest> {
+    pub(crate) fn over_quota_batches(&self) -> Vec<Digest> {
         let lent = self
             .indexes
             .uncommitted
@@ -336,10 +345,10 @@ impl Batches {
     }
 
     /// Returns the stored, uncommitted batches.
-    pub(crate) fn waiting(&self) -> impl Iterator<Item = &Digest> {
+    pub(crate) fn awaiting_commit(&self) -> impl Iterator<Item = &Digest> {
         self.held
             .iter()
-            .filter(|(_, held)| held.is_waiting())
+            .filter(|(_, held)| held.is_awaiting_commit())
             .map(|(digest, _)| digest)
     }
 
@@ -349,8 +358,13 @@ impl Batches {
     /// Each batch comes with a flag that says whether the primary has skipped it: the batch was the
     /// oldest of its quota account at this timeout and the previous one. A busy primary is not at
     /// fault for a batch that has others ahead of it.
-    pub(crate) fn overdue(&mut self, now: Time, next: Time, limit: usize) -> Vec<(Digest, bool)> {
-        if self.deadline().is_none_or(|first| first > now) {
+    pub(crate) fn collect_overdue_and_reset_deadlines(
+        &mut self,
+        now: Time,
+        next: Time,
+        limit: usize,
+    ) -> Vec<(Digest, bool)> {
+        if self.earliest_deadline().is_none_or(|first| first > now) {
             return Vec::new();
         }
 
@@ -359,7 +373,9 @@ impl Batches {
             let waiting = open
                 .values()
                 .filter_map(|digest| Some((digest, self.held.get(digest)?)));
-            let waiting = waiting.filter(|(_, held)| held.is_waiting()).enumerate();
+            let waiting = waiting
+                .filter(|(_, held)| held.is_awaiting_commit())
+                .enumerate();
             let late = waiting
                 .filter(|(_, (_, held))| held.deadline <= now)
                 .enumerate();
@@ -416,7 +432,7 @@ impl Batches {
     }
 
     /// Returns the earliest deadline of a waiting batch.
-    pub(crate) fn deadline(&self) -> Option<Time> {
+    pub(crate) fn earliest_deadline(&self) -> Option<Time> {
         self.indexes
             .by_deadline
             .first_key_value()
@@ -436,7 +452,7 @@ impl Batches {
 
     /// Returns the number of uncommitted batches charged to a peer's accounts.
     #[cfg(feature = "testing")]
-    pub(crate) fn held_for(&self, key: &PublicKey) -> usize {
+    pub(crate) fn count_charged_to_peer(&self, key: &PublicKey) -> usize {
         let accounts = [QuotaAccount::Made(*key), QuotaAccount::Forwarded(*key)];
         accounts
             .iter()

@@ -35,7 +35,11 @@ impl Checkpoints {
     ///
     /// Keeps all votes up to `high`. Above it, keeps only each validator's latest vote, which is enough to
     /// detect that this replica is lagging, and returns `None` for an older one.
-    pub(crate) fn add(&mut self, vote: SignedVote, high: Option<Sequence>) -> Option<SignedVote> {
+    pub(crate) fn add_vote(
+        &mut self,
+        vote: SignedVote,
+        high: Option<Sequence>,
+    ) -> Option<SignedVote> {
         let sequence = vote.vote.sequence;
         let seat = vote.seat;
         if let Some(high) = high.filter(|high| sequence > *high) {
@@ -119,7 +123,7 @@ impl Checkpoints {
     }
 
     /// Records a certified checkpoint that execution has not reached. Keeps only the highest.
-    pub(crate) fn certified_ahead(&mut self, certificate: Certificate) {
+    pub(crate) fn record_certificate_ahead(&mut self, certificate: Certificate) {
         let sequence = certificate.vote.sequence;
         if self
             .ahead
@@ -131,12 +135,15 @@ impl Checkpoints {
     }
 
     /// Returns the highest certified checkpoint that execution has not reached.
-    pub(crate) fn ahead(&self) -> Option<&Certificate> {
+    pub(crate) fn certificate_ahead_of_execution(&self) -> Option<&Certificate> {
         self.ahead.as_ref()
     }
 
     /// Removes and returns the pending certificate if execution has reached it.
-    pub(crate) fn take_reached(&mut self, executed: Sequence) -> Option<Certificate> {
+    pub(crate) fn take_certificate_if_executed(
+        &mut self,
+        executed: Sequence,
+    ) -> Option<Certificate> {
         self.ahead
             .take_if(|certificate| certificate.vote.sequence <= executed)
     }

@@ -5,12 +5,12 @@ use crate::ids::Sequence;
 /// The last sequences dispatched for execution and executed. Blocks are dispatched in order and finish in
 /// order.
 #[derive(Debug)]
-pub(crate) struct Execution {
+pub(crate) struct ExecutionProgress {
     executed: Sequence,
     dispatched: Sequence,
 }
 
-impl Execution {
+impl ExecutionProgress {
     /// Starts from the state after block `executed`.
     pub(crate) fn new(executed: Sequence) -> Self {
         Self {
@@ -40,7 +40,7 @@ impl Execution {
     }
 
     /// Records that the state has reached `sequence`, by execution or by state transfer.
-    pub(crate) fn reach(&mut self, sequence: Sequence) {
+    pub(crate) fn mark_executed_up_to(&mut self, sequence: Sequence) {
         self.executed = sequence;
         self.dispatched = self.dispatched.max(sequence);
     }

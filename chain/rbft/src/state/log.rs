@@ -58,8 +58,8 @@ impl Log {
     }
 
     /// Whether any proposal in the log lists the batch.
-    pub(crate) fn lists(&self, digest: &Digest) -> bool {
-        self.listed.lists(digest)
+    pub(crate) fn lists_batch(&self, digest: &Digest) -> bool {
+        self.listed.contains_batch(digest)
     }
 
     /// Whether the log has a proposal at `sequence`.
@@ -70,7 +70,7 @@ impl Log {
 
     /// Sets the proposal at its sequence, and returns the previous one. There may be one if another process
     /// with this replica's key has proposed.
-    pub(crate) fn put(&mut self, digest: Digest, proposal: Proposal) -> Option<Proposal> {
+    pub(crate) fn set_proposal(&mut self, digest: Digest, proposal: Proposal) -> Option<Proposal> {
         let sequence = proposal.sequence;
         let slot = self.slots.entry(sequence).or_default();
         let before = slot.proposal.take().map(|(_, before)| before);
@@ -85,7 +85,7 @@ impl Log {
     }
 
     /// Adds a vote. Returns the first vote of that kind from the same validator at that sequence.
-    pub(crate) fn add(&mut self, vote: SignedVote) -> SignedVote {
+    pub(crate) fn add_vote(&mut self, vote: SignedVote) -> SignedVote {
         let sequence = vote.vote.sequence;
         let slot = self.slots.entry(sequence).or_default();
         let votes = if vote.vote.kind == VoteKind::Commit {

@@ -29,7 +29,7 @@ macro_rules! injected {
 pub(crate) use injected;
 
 /// The replica's identity, configuration, durable state and pending outputs.
-pub(crate) struct Member {
+pub(crate) struct ReplicaContext {
     chain: ChainId,
     config: Config,
     key: PublicKey,
@@ -47,7 +47,7 @@ pub(crate) struct Member {
     bug: Option<crate::bug::Bug>,
 }
 
-impl Member {
+impl ReplicaContext {
     /// Creates a member from its key and durable state.
     pub(crate) fn new(
         chain: ChainId,
@@ -106,7 +106,7 @@ impl Member {
     }
 
     /// Appends an output to the current step.
-    pub(crate) fn push(&mut self, output: Output) {
+    pub(crate) fn push_output(&mut self, output: Output) {
         self.out.push(output);
     }
 
@@ -154,7 +154,7 @@ impl Member {
         self.durable.view
     }
 
-    pub(crate) fn stable(&self) -> Sequence {
+    pub(crate) fn stable_sequence(&self) -> Sequence {
         self.durable.stable_sequence()
     }
 
@@ -178,7 +178,7 @@ impl Member {
     }
 
     /// Signs a vote. Returns `None` if this replica is not in the validator set.
-    pub(crate) fn vote(
+    pub(crate) fn sign_vote(
         &self,
         kind: VoteKind,
         view: View,
@@ -201,7 +201,10 @@ impl Member {
 
     /// Returns the proposal and prepare vote persisted for `sequence` in the current view, even from before a
     /// restart.
-    pub(crate) fn voted_before(&self, sequence: Sequence) -> Option<&(Proposal, SignedVote)> {
+    pub(crate) fn persisted_prepare_vote(
+        &self,
+        sequence: Sequence,
+    ) -> Option<&(Proposal, SignedVote)> {
         self.durable
             .accepted
             .get(&sequence)

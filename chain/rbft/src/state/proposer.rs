@@ -30,7 +30,7 @@ impl Proposer {
     }
 
     /// Returns the earliest time at which an idle primary may propose an empty block.
-    pub(crate) fn idle_until(&self, config: &Config) -> Time {
+    pub(crate) fn earliest_empty_block_time(&self, config: &Config) -> Time {
         self.last_at.plus(config.idle_ms)
     }
 
@@ -45,12 +45,12 @@ impl Proposer {
     }
 
     /// Moves on to the next sequence after resending a proposal that was made before a restart.
-    pub(crate) fn repeat(&mut self) {
+    pub(crate) fn record_resent_proposal(&mut self) {
         self.next = self.next.next();
     }
 
     /// Advances past a new proposal, and records its time.
-    pub(crate) fn propose(&mut self, now: Time) {
+    pub(crate) fn record_new_proposal(&mut self, now: Time) {
         self.last_at = now;
         self.next = self.next.next();
     }

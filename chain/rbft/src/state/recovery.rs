@@ -42,7 +42,7 @@ pub(crate) struct Recovery {
 
 impl Recovery {
     /// Sets the secret random seed for nonces.
-    pub(crate) fn start(&mut self, secret: Nonce) {
+    pub(crate) fn set_nonce_seed(&mut self, secret: Nonce) {
         self.secret = secret;
     }
 
@@ -89,7 +89,7 @@ impl Recovery {
     }
 
     /// Whether the replica is waiting for recovery responses.
-    pub(crate) fn is_asking(&self) -> bool {
+    pub(crate) fn is_awaiting_responses(&self) -> bool {
         matches!(
             self.step,
             Some(RecoveryStep::Negotiating { .. } | RecoveryStep::Locating { .. })
@@ -97,12 +97,12 @@ impl Recovery {
     }
 
     /// Whether the replica is waiting for a state transfer to `sequence` or later.
-    pub(crate) fn awaits(&self, sequence: Sequence) -> bool {
+    pub(crate) fn awaits_state_transfer_to(&self, sequence: Sequence) -> bool {
         matches!(&self.step, Some(RecoveryStep::Updating { sequence: wanted }) if *wanted >= sequence)
     }
 
     /// Ends the wait for a state transfer if `sequence` has reached its target.
-    pub(crate) fn on_reached(&mut self, sequence: Sequence) {
+    pub(crate) fn end_transfer_if_reached(&mut self, sequence: Sequence) {
         if matches!(&self.step, Some(RecoveryStep::Updating { sequence: wanted }) if *wanted <= sequence)
         {
             self.step = None;
@@ -111,9 +111,9 @@ impl Recovery {
 
     /// Records that a validator sent a message from a later epoch. Returns true, and resets the
     /// count, if more than `faulty` validators have done so and no recovery request is pending.
-    pub(crate) fn is_behind(&mut self, seat: Seat, faulty: usize) -> bool {
+    pub(crate) fn record_later_epoch_and_check_lag(&mut self, seat: Seat, faulty: usize) -> bool {
         self.later_epoch_seats.insert(seat);
-        let is_behind = !self.is_asking() && self.later_epoch_seats.len() > faulty;
+        let is_behind = !self.is_awaiting_responses() && self.later_epoch_seats.len() > faulty;
         if is_behind {
             self.later_epoch_seats.clear();
         }

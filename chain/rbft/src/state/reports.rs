@@ -9,7 +9,7 @@ use crate::ids::{Digest, Seat};
 
 /// Peers' reports of stored batches, indexed by batch and by peer.
 #[derive(Debug, Default)]
-pub(crate) struct Reports {
+pub(crate) struct StoredBatchReports {
     /// For each batch, the peers that reported it, with each report's serial number.
     by_batch: BTreeMap<Digest, BTreeMap<Seat, u64>>,
     /// For each peer, the batches that it reported, by serial number.
@@ -18,7 +18,7 @@ pub(crate) struct Reports {
     last_serial: u64,
 }
 
-impl Reports {
+impl StoredBatchReports {
     /// Records that a peer has a batch. A repeated report becomes the most recent one. Returns how many peers
     /// have the batch.
     pub(crate) fn add(&mut self, seat: Seat, digest: Digest) -> usize {

@@ -13,7 +13,7 @@ impl Timer {
     pub(crate) const OFF: Self = Self(None);
 
     /// Returns the deadline, if the timer is running.
-    pub(crate) fn at(self) -> Option<Time> {
+    pub(crate) fn deadline(self) -> Option<Time> {
         self.0
     }
 

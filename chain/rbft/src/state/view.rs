@@ -2,14 +2,14 @@
 
 use crate::config::Config;
 use crate::ids::{Sequence, Time, View};
-use crate::state::member::{Member, injected};
+use crate::state::member::{ReplicaContext, injected};
 use crate::state::view_changes::ViewChanges;
 use crate::vote::SignedVote;
 
 /// How many request timeouts a replica waits before it joins a view change that fewer than F + 1
 /// validators request. This wait is called the patience. Those validators no longer vote in the
 /// current view, so unless the others join, their votes are missing until the next view change.
-const PATIENCE: u64 = 5;
+const TIMEOUTS_BEFORE_JOINING_MINORITY: u64 = 5;
 /// Maximum number of times that the wait before joining a minority's view change doubles. The wait
 /// doubles for each such view change joined recently, so that one faulty validator cannot force
 /// frequent view changes.
@@ -17,7 +17,8 @@ const MAX_PATIENCE_DOUBLINGS: u32 = 5;
 /// The wait before joining a minority's view change returns to its initial length after this many
 /// request timeouts without a join. This is twice the longest wait, so that a validator gains
 /// nothing by requesting view changes continuously.
-const PATIENCE_RESET_AFTER: u64 = 2 * (PATIENCE << MAX_PATIENCE_DOUBLINGS);
+const TIMEOUTS_BEFORE_PATIENCE_RESETS: u64 =
+    2 * (TIMEOUTS_BEFORE_JOINING_MINORITY << MAX_PATIENCE_DOUBLINGS);
 /// Maximum number of times that the view timeout doubles.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 5;
 
@@ -88,7 +89,7 @@ impl CurrentView {
 
     /// Whether a vote is for the current epoch and active view, and between the water marks. Correct replicas
     /// do not vote at or below the checkpoint that a view starts from.
-    pub(crate) fn accepts_vote(&self, vote: &SignedVote, member: &Member) -> bool {
+    pub(crate) fn accepts_vote(&self, vote: &SignedVote, member: &ReplicaContext) -> bool {
         let low = member.durable().low().max(self.begun_at);
         let epoch = vote.vote.epoch == member.epoch() || injected!(member, EpochNotInVote);
         let high = member.high_water_mark();
@@ -104,7 +105,7 @@ impl CurrentView {
     }
 
     /// Records a validator's `ViewChange`, replacing its previous one.
-    pub(crate) fn request_view(&mut self, change: crate::message::ViewChange) {
+    pub(crate) fn record_view_change(&mut self, change: crate::message::ViewChange) {
         self.changes.insert(change);
     }
 
@@ -117,8 +118,8 @@ impl CurrentView {
     }
 
     /// Whether a minority has been requesting a later view for so long that this replica should join it.
-    pub(crate) fn has_patience_ended(&self, config: &Config, now: Time) -> bool {
-        let patience = PATIENCE << self.recent_minority_joins(config, now);
+    pub(crate) fn is_time_to_join_minority(&self, config: &Config, now: Time) -> bool {
+        let patience = TIMEOUTS_BEFORE_JOINING_MINORITY << self.recent_minority_joins(config, now);
         let patience = config.request_timeout_ms.saturating_mul(patience);
         self.change_requested_at
             .is_some_and(|since| since.plus(patience) <= now)
@@ -129,7 +130,7 @@ impl CurrentView {
         let reset_at = last.plus(
             config
                 .request_timeout_ms
-                .saturating_mul(PATIENCE_RESET_AFTER),
+                .saturating_mul(TIMEOUTS_BEFORE_PATIENCE_RESETS),
         );
 
         if reset_at <= now {
@@ -168,7 +169,7 @@ impl CurrentView {
 
     /// Marks the view as active. Doubles the timeout at least once, like the replicas that took part in the
     /// view change. Otherwise a replica that missed the view change would time out alone.
-    pub(crate) fn begin(&mut self, view: View) {
+    pub(crate) fn activate_view(&mut self, view: View) {
         self.timeout_doublings = self.timeout_doublings.max(1);
         self.phase = Phase::Active;
         self.change_requested_at = None;
@@ -176,7 +177,7 @@ impl CurrentView {
     }
 
     /// Sets the sequence after which the view's proposals start.
-    pub(crate) fn begin_at(&mut self, sequence: Sequence) {
+    pub(crate) fn set_start_sequence(&mut self, sequence: Sequence) {
         self.begun_at = sequence;
     }
 

@@ -44,7 +44,8 @@ impl ViewChanges {
     /// Adds a `ViewChange`, replacing the previous one from the same validator.
     pub(crate) fn insert(&mut self, change: ViewChange) {
         if change.view == self.view {
-            self.prepared_batches.extend(batches(&change));
+            self.prepared_batches
+                .extend(prepared_batch_digests(&change));
         }
         self.by_seat.insert(change.seat, change);
     }
@@ -56,7 +57,7 @@ impl ViewChanges {
             .by_seat
             .values()
             .filter(|change| change.view == view)
-            .flat_map(batches)
+            .flat_map(prepared_batch_digests)
             .collect();
     }
 
@@ -72,7 +73,7 @@ impl ViewChanges {
     }
 }
 
-fn batches(change: &ViewChange) -> impl Iterator<Item = Digest> {
+fn prepared_batch_digests(change: &ViewChange) -> impl Iterator<Item = Digest> {
     change
         .prepared
         .iter()

@@ -3,15 +3,16 @@
 use crate::ids::{Digest, Epoch, Seat, Sequence, Time};
 use crate::proposal::Proposal;
 use crate::state::batch_entry::QuotaAccount;
-use crate::state::batches::{Batches, OfferOutcome};
+use crate::state::batches::{BatchTracker, OfferOutcome};
 
 #[test]
 fn batch_is_charged_to_its_sender() {
     let a = [1; 32];
     let b = [2; 32];
-    let mut batches = Batches::new(2);
+    let mut batches = BatchTracker::new(2);
     let digest = |n: u8| Digest([n; 32]);
-    let offer = |batches: &mut Batches, n, account| batches.offer(digest(n), account, 2);
+    let offer =
+        |batches: &mut BatchTracker, n, account| batches.accept_within_quota(digest(n), account, 2);
 
     // Batches that `b` forwards for `a` do not count against the quota of `a`.
     assert_eq!(
@@ -37,9 +38,9 @@ fn batch_is_charged_to_its_sender() {
 
     // A proposed batch is accepted over quota, and kept until the view ends.
     batches.accept_over_quota(digest(2));
-    assert_eq!(batches.over_quota(), [], "it is not on disk");
+    assert_eq!(batches.over_quota_batches(), [], "it is not on disk");
     batches.mark_stored(&digest(2), Time(0), Time(1));
-    assert_eq!(batches.over_quota(), [digest(2)]);
+    assert_eq!(batches.over_quota_batches(), [digest(2)]);
     batches.evict(&digest(2));
 
     // A committed batch frees its quota.
@@ -56,7 +57,7 @@ fn batch_is_charged_to_its_sender() {
         offer(&mut batches, 5, QuotaAccount::Made(a)),
         OfferOutcome::Known
     );
-    assert_eq!(batches.over_quota(), []);
+    assert_eq!(batches.over_quota_batches(), []);
 }
 
 /// The primary serves the accounts round-robin, so it is not at fault for a batch that has others ahead of it
@@ -65,18 +66,18 @@ fn batch_is_charged_to_its_sender() {
 fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     let a = [1; 32];
     let b = [2; 32];
-    let mut batches = Batches::new(2);
+    let mut batches = BatchTracker::new(2);
     let digest = |n: u8| Digest([n; 32]);
     for (n, account) in [(0, a), (1, a), (2, a), (3, b)] {
         assert_eq!(
-            batches.offer(digest(n), QuotaAccount::Made(account), 9),
+            batches.accept_within_quota(digest(n), QuotaAccount::Made(account), 9),
             OfferOutcome::New
         );
         batches.mark_stored(&digest(n), Time(0), Time(10));
     }
 
-    let overdue = |batches: &mut Batches, now: u64, most: usize| -> Vec<(u8, bool)> {
-        let all = batches.overdue(Time(now), Time(now + 10), most);
+    let overdue = |batches: &mut BatchTracker, now: u64, most: usize| -> Vec<(u8, bool)> {
+        let all = batches.collect_overdue_and_reset_deadlines(Time(now), Time(now + 10), most);
         all.into_iter()
             .map(|(digest, passed_over)| (digest.0[0], passed_over))
             .collect()
@@ -113,22 +114,22 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
 /// Only the most recent reports are kept, and only for uncommitted batches.
 #[test]
 fn old_and_committed_batch_reports_are_dropped() {
-    let mut batches = Batches::new(2);
+    let mut batches = BatchTracker::new(2);
     let digest = |n: u8| Digest([n; 32]);
     assert_eq!(
-        batches.offer(digest(0), QuotaAccount::Found, 9),
+        batches.accept_within_quota(digest(0), QuotaAccount::Found, 9),
         OfferOutcome::New
     );
 
-    batches.report(Seat(1), &[0, 1, 2].map(digest), 2);
-    let known = |batches: &Batches| [0, 1, 2, 3].map(|n| batches.holder_count(&digest(n)));
+    batches.record_stored_by_peer(Seat(1), &[0, 1, 2].map(digest), 2);
+    let known = |batches: &BatchTracker| [0, 1, 2, 3].map(|n| batches.holder_count(&digest(n)));
     assert_eq!(known(&batches), [0, 1, 1, 0], "the oldest is gone");
 
-    batches.report(Seat(1), &[1, 3].map(digest), 2);
+    batches.record_stored_by_peer(Seat(1), &[1, 3].map(digest), 2);
     assert_eq!(known(&batches), [0, 1, 0, 1], "said again is new");
 
     batches.mark_executed(&digest(0), Sequence(1));
-    batches.report(Seat(1), &[digest(0)], 2);
+    batches.record_stored_by_peer(Seat(1), &[digest(0)], 2);
     assert_eq!(
         known(&batches),
         [0, 1, 0, 1],
@@ -143,7 +144,7 @@ fn old_and_committed_batch_reports_are_dropped() {
 /// Every later block may report the batch as executed again. The first report decides when it can be pruned.
 #[test]
 fn executed_batch_keeps_its_first_sequence() {
-    let mut batches = Batches::new(2);
+    let mut batches = BatchTracker::new(2);
     let digest = Digest([1; 32]);
     batches.restore(digest, None, Time(0), Time(1));
 

@@ -44,7 +44,9 @@ fn fetch_rotates_holders_while_batches_arrive() {
         .map(Batch::digest)
         .collect();
     for seat in [0, 1, 3] {
-        replica.batches.report(Seat(seat), &batches, 9);
+        replica
+            .batches
+            .record_stored_by_peer(Seat(seat), &batches, 9);
     }
 
     let proposal = Proposal {
@@ -58,7 +60,7 @@ fn fetch_rotates_holders_while_batches_arrive() {
     let holders_asked = |replica: &mut Rbft| -> Vec<To> {
         replica.member.outputs().clear();
         replica.member.advance_to(replica.member.now().plus(1000));
-        replica.batch_handler().fetch();
+        replica.batch_handler().fetch_missing_batches();
         let asked = |output: &Output| match output {
             Output::Send {
                 to,

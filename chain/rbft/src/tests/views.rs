@@ -93,7 +93,10 @@ fn new_view_lists_only_batches_the_primary_has() {
         (new_view_seats(&replica), replica.present.is_active()),
         (Some(vec![0, 1, 3]), true)
     );
-    assert!(replica.batches.has_all(&proposal) && replica.batch_handler().is_listed(&digest));
+    assert!(
+        replica.batches.has_all(&proposal)
+            && replica.batch_handler().is_listed_in_a_proposal(&digest)
+    );
 }
 
 /// The view starts after a checkpoint that this replica has not reached. No correct replica votes below it in

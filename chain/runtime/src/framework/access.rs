@@ -30,7 +30,7 @@ pub(crate) fn is_scheduled_batch(receipt: &Receipt) -> bool {
         .any(|event| matches!(event, LedgerEvent::Scheduled { module, .. } if is_batch(module)))
 }
 
-fn readers_of(event: &Event) -> Vec<AccountId> {
+fn accounts_that_may_read(event: &Event) -> Vec<AccountId> {
     match LedgerEvent::of(event) {
         Some(event) => event.accounts(),
         None => find_module(event.module)
@@ -48,7 +48,8 @@ impl Viewer {
             audience: Audience::Auditors,
             is_batch: receipt.is_some_and(is_scheduled_batch),
         };
-        let Visibility { audience, is_batch } = unsigned.map_or(scheduled_visibility, visibility);
+        let Visibility { audience, is_batch } =
+            unsigned.map_or(scheduled_visibility, transaction_visibility);
         if self.may_see(audience) || unsigned.is_some_and(|unsigned| sees(&unsigned.sender)) {
             return Sight::Whole;
         }
@@ -58,7 +59,7 @@ impl Viewer {
             receipt
                 .into_iter()
                 .flat_map(|receipt| &receipt.events)
-                .flat_map(readers_of),
+                .flat_map(accounts_that_may_read),
         );
 
         match (parties.iter().any(sees), is_batch) {
@@ -74,7 +75,7 @@ impl Viewer {
         // transaction that scheduled the action.
         let is_own = |event: &&Event| {
             matches!(LedgerEvent::of(event), Some(LedgerEvent::Scheduled { .. }))
-                || readers_of(event)
+                || accounts_that_may_read(event)
                     .iter()
                     .any(|id| self.accounts.contains(id))
         };
@@ -131,7 +132,7 @@ pub fn audience_of_supply(asset: AssetId, state: Reader<'_>) -> Result<Audience,
     Ok(owner.map_or(Audience::Auditors, Audience::Account))
 }
 
-fn visibility(Unsigned { sender, body, .. }: &Unsigned) -> Visibility {
+fn transaction_visibility(Unsigned { sender, body, .. }: &Unsigned) -> Visibility {
     let audience = if *sender == council() {
         Audience::Governance
     } else {

@@ -172,7 +172,7 @@ impl Part {
     }
 
     /// Returns the name of an enum's variant as a phrase.
-    pub(crate) fn term(variant: impl Serialize) -> Self {
+    pub(crate) fn from_variant_name(variant: impl Serialize) -> Self {
         let name = serde_json::json!(variant)
             .as_str()
             .unwrap_or_default()
@@ -256,7 +256,7 @@ impl Description {
         self
     }
 
-    pub(crate) fn reference(self, reference: &String) -> Self {
+    pub(crate) fn with_reference(self, reference: &String) -> Self {
         self.note("reference", reference)
     }
 

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use wmall_ledger::{BadGenesis, Genesis, Launch, Unsigned};
 use wmall_proofs::Binding;
 
-use super::module::{Decree, QueryError};
+use super::module::{ProposalRequest, QueryError};
 use super::positions::PositionCollector;
 use super::prelude::*;
-use super::proof::Claim;
+use super::proof::ProofClaim;
 use super::source::Read;
 
 /// The constants and functions of a [`Module`] as plain values and function pointers, so that
@@ -49,7 +49,7 @@ pub(crate) struct AnyModule {
     pub(crate) owner_of: fn(AssetId, Reader<'_>) -> Read<Option<AccountId>>,
     pub(crate) first_use: fn(&Receipt) -> Option<TransactionId>,
     pub(crate) named: fn(&[u8]) -> Vec<AccountId>,
-    pub(crate) claim: fn(&[u8], &[u8; 32], Binding) -> Option<Claim>,
+    pub(crate) claim: fn(&[u8], &[u8; 32], Binding) -> Option<ProofClaim>,
     pub(crate) with_proof: fn(&[u8], Vec<u8>) -> Option<Vec<u8>>,
     pub(crate) event_json: fn(&[u8]) -> Option<Value>,
     pub(crate) describe_event: fn(&[u8]) -> Option<Message>,
@@ -109,7 +109,7 @@ impl AnyModule {
             run: |payload, context| {
                 M::run(decode_action::<M>(payload, context.protocol())?, context)
             },
-            run_due: |payload, context| M::run_due(decoded(payload)?, context),
+            run_due: |payload, context| M::run_due(decode_payload(payload)?, context),
             serve: M::serve,
             launch: |section, genesis, launch| {
                 let section = serde_json::from_value(section);
@@ -173,16 +173,18 @@ impl AnyModule {
     }
 
     /// Checks or executes an action that a governance proposal contains. `request` is an encoded
-    /// `Decree`.
+    /// `ProposalRequest`.
     pub(super) fn serve_decree(&self, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        match decoded(request)? {
+        match decode_payload(request)? {
             // Reject an action that needs a zero-knowledge proof, because the ledger does not
             // verify proofs inside a proposal.
-            Decree::Enact(payload) if (self.claim)(&payload, &[0; 32], [0; 32]).is_some() => {
+            ProposalRequest::Enact(payload)
+                if (self.claim)(&payload, &[0; 32], [0; 32]).is_some() =>
+            {
                 Err(Fault::BadProof.into())
             }
-            Decree::Enact(payload) => (self.run)(&payload, context),
-            Decree::Check(electorate, payload) => {
+            ProposalRequest::Enact(payload) => (self.run)(&payload, context),
+            ProposalRequest::Check(electorate, payload) => {
                 let is_right_electorate =
                     (self.action)(&payload, context.protocol())?.electorate() == Some(electorate);
                 require(

@@ -39,7 +39,7 @@ impl ResultCode {
         }
     }
 
-    pub(crate) const fn reported_as(mut self, error_code: &'static str) -> Self {
+    pub(crate) const fn with_error_code(mut self, error_code: &'static str) -> Self {
         self.error_code = error_code;
         self
     }

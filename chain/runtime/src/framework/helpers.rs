@@ -16,7 +16,7 @@ pub(crate) const DAY_S: u64 = 86_400;
 pub(crate) use wmall_ledger::DAY_MS;
 /// Maximum number of items in the response to a query.
 pub(crate) const PAGE: usize = 256;
-pub(crate) const AMOUNT_RULE: &str = "the amount must be at least 1 unit";
+pub(crate) const ZERO_AMOUNT_MESSAGE: &str = "the amount must be at least 1 unit";
 
 pub(crate) fn body(module: u16, action: &impl Encode) -> Body {
     Body {
@@ -26,7 +26,7 @@ pub(crate) fn body(module: u16, action: &impl Encode) -> Body {
 }
 
 /// Decodes the action in `body`, if it is addressed to `module`.
-pub(crate) fn act_in<T: Decode<()>>(module: u16, body: &Body) -> Option<T> {
+pub(crate) fn decode_module_action<T: Decode<()>>(module: u16, body: &Body) -> Option<T> {
     (body.module == module).then(|| decode(&body.payload).ok())?
 }
 
@@ -44,12 +44,16 @@ pub(crate) fn events_in<T: Decode<()>>(module: u16, receipt: &Receipt) -> impl I
 }
 
 /// Sends a request to another module; see `Module::serve`.
-pub(crate) fn call(context: &mut Context<'_, '_>, module: u16, request: &impl Encode) -> Outcome {
+pub(crate) fn call_module(
+    context: &mut Context<'_, '_>,
+    module: u16,
+    request: &impl Encode,
+) -> Outcome {
     context.call(&body(module, request)).map_err(Failure::of)
 }
 
 /// Decodes a request or a scheduled action.
-pub(crate) fn decoded<T: Decode<()>>(payload: &[u8]) -> Outcome<T> {
+pub(crate) fn decode_payload<T: Decode<()>>(payload: &[u8]) -> Outcome<T> {
     decode(payload).map_err(|_| Code::Malformed.into())
 }
 
@@ -68,45 +72,47 @@ pub(crate) fn require(context: &mut Context<'_, '_>, holds: bool, rule: &str) ->
 }
 
 /// Whether `text` has 1 to `max` bytes, and no control characters.
-pub(crate) fn is_text(text: &str, max: usize) -> bool {
+pub(crate) fn is_valid_text(text: &str, max: usize) -> bool {
     (1..=max).contains(&text.len()) && !text.contains(char::is_control)
 }
 
 /// Returns all entries of an ordered table. Only invariants and tables of bounded size may use this.
-pub(crate) fn all<V: Encode + Decode<()>>(
+pub(crate) fn read_all_values<V: Encode + Decode<()>>(
     state: Reader<'_>,
     table: &Table<Position, V>,
 ) -> Result<Vec<V>, StateError> {
-    page(state, table, 0..=u128::MAX, usize::MAX)
+    read_page(state, table, 0..=u128::MAX, usize::MAX)
 }
 
 /// Iterates over the values within `range`, reading a page at a time. Invariant checks use this for
 /// tables that grow with the number of customers.
-pub(crate) fn each<'a, V: Encode + Decode<()>>(
+pub(crate) fn iter_values<'a, V: Encode + Decode<()>>(
     state: Reader<'a>,
     table: &'a Table<Position, V>,
     range: RangeInclusive<u128>,
 ) -> impl Iterator<Item = Result<V, StateError>> {
     // Small pages make tests cross page boundaries with few entries.
-    const PAGE: usize = if cfg!(test) { 3 } else { 1024 };
+    const ENTRIES_PER_READ: usize = if cfg!(test) { 3 } else { 1024 };
     let (first, last) = range.into_inner();
     let mut next = Some(first);
 
     let pages = std::iter::from_fn(move || {
         let from = next.take().filter(|from| *from <= last)?;
-        let page = match state.scan(table, from..=last, PAGE) {
+        let page = match state.scan(table, from..=last, ENTRIES_PER_READ) {
             Ok(page) => page,
             Err(error) => return Some(vec![Err(error)]),
         };
 
-        next = page.get(PAGE - 1).and_then(|(at, _)| at.0.checked_add(1));
+        next = page
+            .get(ENTRIES_PER_READ - 1)
+            .and_then(|(at, _)| at.0.checked_add(1));
         Some(page.into_iter().map(|(_, value)| Ok(value)).collect())
     });
     pages.flatten()
 }
 
 /// Returns the first `max` values of an ordered table within `range`.
-pub(crate) fn page<V: Encode + Decode<()>>(
+pub(crate) fn read_page<V: Encode + Decode<()>>(
     state: Reader<'_>,
     table: &Table<Position, V>,
     range: RangeInclusive<u128>,
@@ -120,19 +126,19 @@ pub(crate) fn page<V: Encode + Decode<()>>(
 }
 
 /// Returns one page of the table's values that belong to `group`, such as one merchant's entries.
-/// The page starts at the group's first entry, or after the given [`position`].
-pub(crate) fn page_after<V: Encode + Decode<()>>(
+/// The page starts at the group's first entry, or after the given [`position_in_group`].
+pub(crate) fn read_group_page_after<V: Encode + Decode<()>>(
     state: Reader<'_>,
     table: &Table<Position, V>,
     group: u32,
     after: Option<Position>,
 ) -> Result<Vec<V>, StateError> {
-    let range = after.map_or(position(group, 0).0, |at| at.0.saturating_add(1))
-        ..=position(group, u128::MAX).0;
+    let range = after.map_or(position_in_group(group, 0).0, |at| at.0.saturating_add(1))
+        ..=position_in_group(group, u128::MAX).0;
     if range.is_empty() {
         Ok(Vec::new())
     } else {
-        page(state, table, range, PAGE)
+        read_page(state, table, range, PAGE)
     }
 }
 
@@ -144,7 +150,7 @@ pub(crate) fn deadline_after(context: &Context<'_, '_>, seconds: &ModuleParamete
         .0
 }
 
-pub(crate) fn add(one: u64, other: u64) -> Outcome<u64> {
+pub(crate) fn add_checked(one: u64, other: u64) -> Outcome<u64> {
     one.checked_add(other).ok_or(Code::Overflow.into())
 }
 
@@ -165,16 +171,16 @@ pub(crate) fn balance(
 
 /// Returns the table key of an item within a group, such as a merchant's staff. The group fills the
 /// top 32 bits, so that its items are adjacent, and the low 96 bits of `item` fill the rest.
-pub(crate) fn position(group: u32, item: u128) -> Position {
+pub(crate) fn position_in_group(group: u32, item: u128) -> Position {
     Position(u128::from(group) << 96 | item & u128::MAX >> 32)
 }
 
 /// Returns the positions of a group's items, starting at `item`.
-pub(crate) fn positions(group: u32, item: u64) -> std::ops::RangeInclusive<u128> {
-    position(group, item.into()).0..=position(group, u128::MAX).0
+pub(crate) fn group_range_from(group: u32, item: u64) -> std::ops::RangeInclusive<u128> {
+    position_in_group(group, item.into()).0..=position_in_group(group, u128::MAX).0
 }
 
-/// Returns the group of a [`position`].
+/// Returns the group of a [`position_in_group`].
 pub(crate) fn group_of(at: Position) -> Position {
     Position(at.0 >> 96)
 }
@@ -199,7 +205,7 @@ pub(crate) fn try_add_to_daily_total(
 }
 
 /// Returns `units × part ÷ whole`, rounded down, or 0 if `whole` is 0. `part` must not exceed `whole`.
-pub(crate) fn portion(units: u64, part: u64, whole: u64) -> u64 {
+pub(crate) fn mul_div_floor(units: u64, part: u64, whole: u64) -> u64 {
     u128::from(units)
         .saturating_mul(part.into())
         .checked_div(whole.into())
@@ -208,8 +214,12 @@ pub(crate) fn portion(units: u64, part: u64, whole: u64) -> u64 {
 
 /// Returns a fraction of `units`, rounded down. The module parameter `bps` gives the fraction in
 /// basis points.
-pub(crate) fn share(context: &Context<'_, '_>, units: u64, bps: &ModuleParameter) -> u64 {
-    portion(units, context.parameter(bps), BPS)
+pub(crate) fn share_by_parameter(
+    context: &Context<'_, '_>,
+    units: u64,
+    bps: &ModuleParameter,
+) -> u64 {
+    mul_div_floor(units, context.parameter(bps), BPS)
 }
 
 /// Like [`Context::transfer`], but does nothing for 0 units.
@@ -228,7 +238,11 @@ pub(crate) fn pay(
 }
 
 /// Counts the deadlines with less than half of `period_s` left.
-pub(crate) fn count_late(deadlines_ms: &[u64], period_s: u64, now_ms: u64) -> usize {
+pub(crate) fn count_deadlines_past_halfway(
+    deadlines_ms: &[u64],
+    period_s: u64,
+    now_ms: u64,
+) -> usize {
     let soon_ms = now_ms.saturating_add(period_s.saturating_mul(500));
     deadlines_ms
         .iter()

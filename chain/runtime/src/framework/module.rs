@@ -16,7 +16,7 @@ use super::audience::{Audience, Visibility};
 use super::description::{Description, Message};
 use super::error::{Code, Failure, Outcome, ResultCode};
 use super::positions::Positions;
-use super::proof::Claim;
+use super::proof::ProofClaim;
 
 /// A module that executes one family of transactions.
 pub(crate) trait Module: Sync {
@@ -35,7 +35,7 @@ pub(crate) trait Module: Sync {
     const HAS_PROOFS: bool = false;
     /// Whether the module has actions for the council.
     const HAS_DECISIONS: bool = false;
-    /// Whether the module's requests to other modules are [`Decree`]s.
+    /// Whether the module's requests to other modules are [`ProposalRequest`]s.
     const ENACTS_PROPOSALS: bool = false;
     /// Whether one of the module's scheduled actions can pay several unrelated accounts. Each
     /// recipient then sees only its own part of the receipt.
@@ -217,7 +217,7 @@ pub(crate) trait Action: 'static {
 
     /// Returns what the proof claims on this chain. The ledger verifies it before [`Module::run`], without the state, so
     /// that function must compare the claim's inputs with the state.
-    fn claim(self, _chain: &[u8; 32], _: Binding) -> Option<Claim>
+    fn claim(self, _chain: &[u8; 32], _: Binding) -> Option<ProofClaim>
     where
         Self: Sized,
     {
@@ -271,7 +271,7 @@ pub enum Electorate {
 /// A request to check or execute an action that a governance proposal contains. Every module
 /// accepts it.
 #[derive(Encode, Decode)]
-pub(crate) enum Decree {
+pub(crate) enum ProposalRequest {
     /// Fails unless the payload is an action that this electorate decides on.
     Check(Electorate, Vec<u8>),
     /// Executes the action. The sender is the council.
@@ -283,7 +283,7 @@ pub type Sections = std::collections::BTreeMap<String, serde_json::Map<String, V
 
 /// The scheduled action of a module that has none.
 #[derive(Decode)]
-pub(crate) enum NoDue {}
+pub(crate) enum NoScheduledAction {}
 
 /// The query of a module that has none.
 #[derive(Deserialize, JsonSchema)]

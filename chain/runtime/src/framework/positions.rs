@@ -8,17 +8,17 @@ pub(crate) mod all;
 
 use std::collections::BTreeMap;
 
-use wmall_ledger::{Intake, ScheduledAction};
+use wmall_ledger::{AcceptedPayments, ScheduledAction};
 
 use super::prelude::*;
 
 /// The most entries of one table that a query searches for one account's positions.
-const MAX_SEARCHED: usize = 100_000;
+const MAX_ENTRIES_SEARCHED_PER_TABLE: usize = 100_000;
 /// The most positions in the response to a query.
-const MAX_LISTED: usize = 1000;
+const MAX_LISTED_POSITIONS: usize = 1000;
 /// The maximum number of pending payments to the account that a response lists. Other parties
 /// create these, and must not be able to crowd out the account's own positions.
-const MAX_INCOMING: usize = 100;
+const MAX_INCOMING_POSITIONS: usize = 100;
 
 /// The money that a module keeps for others, and the debts that it records.
 pub(crate) trait Positions {
@@ -48,27 +48,27 @@ pub(crate) struct ModuleAccount {
     pub(crate) name: &'static str,
     /// The display name.
     pub(crate) title: &'static str,
-    pub(crate) intake: Intake,
+    pub(crate) intake: AcceptedPayments,
 }
 
 impl ModuleAccount {
     /// Declares an account that rejects plain transfers, and accepts only payments that its module
     /// records.
-    pub(crate) const fn booked(name: &'static str, title: &'static str) -> Self {
+    pub(crate) const fn for_recorded_payments(name: &'static str, title: &'static str) -> Self {
         Self {
             name,
             title,
-            intake: Intake::Booked,
+            intake: AcceptedPayments::Booked,
         }
     }
 
     /// Declares an account that accepts any payment, because a governance decision can pay out its
     /// whole balance.
-    pub(crate) const fn open(name: &'static str, title: &'static str) -> Self {
+    pub(crate) const fn for_any_payment(name: &'static str, title: &'static str) -> Self {
         Self {
             name,
             title,
-            intake: Intake::Open,
+            intake: AcceptedPayments::Open,
         }
     }
 }
@@ -131,28 +131,28 @@ impl OpenPosition {
         }
     }
 
-    pub(crate) fn owed(self) -> Self {
+    pub(crate) fn mark_as_debt(self) -> Self {
         Self {
             is_debt: true,
             ..self
         }
     }
 
-    pub(crate) fn outgoing(self) -> Self {
+    pub(crate) fn mark_as_outgoing(self) -> Self {
         Self {
             is_outgoing: true,
             ..self
         }
     }
 
-    pub(crate) fn closed_by(self, action: impl Into<Option<Body>>) -> Self {
+    pub(crate) fn with_closing_action(self, action: impl Into<Option<Body>>) -> Self {
         let action = action
             .into()
             .map(|Body { module, payload }| ClosingAction { module, payload });
         Self { action, ..self }
     }
 
-    pub(crate) fn due(self, due_ms: impl Into<Option<u64>>) -> Self {
+    pub(crate) fn with_due_time(self, due_ms: impl Into<Option<u64>>) -> Self {
         Self {
             due_ms: due_ms.into(),
             ..self
@@ -175,7 +175,7 @@ pub struct OpenPositions {
 
 /// Whose positions are listed.
 #[derive(Clone, Copy)]
-enum Owners<'a> {
+enum OwnerFilter<'a> {
     One(AccountId),
     /// All accounts, for an audit. A table that cannot be scanned is read only for the given
     /// members.
@@ -186,7 +186,7 @@ enum Owners<'a> {
 pub(crate) struct PositionCollector<'a> {
     pub(crate) state: Reader<'a>,
     pub(crate) now_ms: u64,
-    owners: Owners<'a>,
+    owners: OwnerFilter<'a>,
     frozen: Vec<AccountId>,
     /// The users' scheduled actions, which are read once for all modules.
     schedule: Option<Vec<ScheduledAction>>,
@@ -196,7 +196,7 @@ pub(crate) struct PositionCollector<'a> {
 }
 
 impl<'a> PositionCollector<'a> {
-    fn new(state: Reader<'a>, owners: Owners<'a>, now_ms: u64) -> Read<Self> {
+    fn new(state: Reader<'a>, owners: OwnerFilter<'a>, now_ms: u64) -> Read<Self> {
         Ok(Self {
             state,
             now_ms,
@@ -213,8 +213,8 @@ impl<'a> PositionCollector<'a> {
     /// Returns the account that a query asks about, or `None` in an audit.
     pub(crate) fn owner(&self) -> Option<AccountId> {
         match self.owners {
-            Owners::One(owner) => Some(owner),
-            Owners::All(_) => None,
+            OwnerFilter::One(owner) => Some(owner),
+            OwnerFilter::All(_) => None,
         }
     }
 
@@ -222,21 +222,23 @@ impl<'a> PositionCollector<'a> {
     /// account, or all members in an audit.
     pub(crate) fn accounts(&self) -> Vec<AccountId> {
         match self.owners {
-            Owners::One(owner) => vec![owner],
-            Owners::All(members) => members.to_vec(),
+            OwnerFilter::One(owner) => vec![owner],
+            OwnerFilter::All(members) => members.to_vec(),
         }
     }
 
     /// Returns `action` only if the account is frozen. A freeze lets the account's new key undo
     /// payments that it otherwise could not.
-    pub(crate) fn if_frozen(&self, account: &AccountId, action: Body) -> Option<Body> {
+    pub(crate) fn action_if_frozen(&self, account: &AccountId, action: Body) -> Option<Body> {
         self.frozen.contains(account).then_some(action)
     }
 
     /// Calls `read` with the search limit, and marks the result as partial if the limit is reached.
     /// An audit has no limit.
     fn read_bounded<T>(&mut self, read: impl FnOnce(usize) -> Read<Vec<T>>) -> Read<Vec<T>> {
-        let max = self.owner().map_or(usize::MAX, |_| MAX_SEARCHED);
+        let max = self
+            .owner()
+            .map_or(usize::MAX, |_| MAX_ENTRIES_SEARCHED_PER_TABLE);
         let found = read(max)?;
         self.found.is_partial |= found.len() >= max;
         Ok(found)
@@ -259,17 +261,17 @@ impl<'a> PositionCollector<'a> {
     }
 
     /// Returns a module's scheduled actions with their decoded payloads.
-    pub(crate) fn scheduled<T: Decode<()>>(
+    pub(crate) fn scheduled_actions_of<T: Decode<()>>(
         &mut self,
         module: u16,
     ) -> Read<Vec<(ScheduledAction, T)>> {
         let state = self.state;
         if self.schedule.is_none() {
-            self.schedule = Some(self.read_bounded(|max| state.scheduled(max))?);
+            self.schedule = Some(self.read_bounded(|max| state.scheduled_user_actions(max))?);
         }
 
         let decode_own = |action: &ScheduledAction| {
-            act_in(module, &action.body).map(|due| (action.clone(), due))
+            decode_module_action(module, &action.body).map(|due| (action.clone(), due))
         };
         Ok(self
             .schedule
@@ -293,7 +295,7 @@ impl<'a> PositionCollector<'a> {
     pub(crate) fn add_incoming(&mut self, position: OpenPosition) -> bool {
         let listed = &mut self.found.positions;
         let incoming = listed.iter().filter(|known| known.is_incoming).count();
-        if incoming >= MAX_INCOMING || listed.len() >= MAX_LISTED {
+        if incoming >= MAX_INCOMING_POSITIONS || listed.len() >= MAX_LISTED_POSITIONS {
             self.found.is_partial = true;
             return false;
         }
@@ -312,7 +314,7 @@ impl<'a> PositionCollector<'a> {
             return;
         }
 
-        if self.found.positions.len() < MAX_LISTED {
+        if self.found.positions.len() < MAX_LISTED_POSITIONS {
             self.found.positions.push(position);
         } else {
             self.found.is_partial = true;

@@ -15,7 +15,8 @@ pub(crate) use super::description::{Description, Message, Part, amount, message,
 pub(crate) use super::error::{Code, Failure, Outcome, ResultCode, errors};
 pub(crate) use super::helpers::*;
 pub(crate) use super::module::{
-    Action, AnyTable, Electorate, Module, ModuleQuery, NoDue, NoQuery, NoSection, parameters,
+    Action, AnyTable, Electorate, Module, ModuleQuery, NoQuery, NoScheduledAction, NoSection,
+    parameters,
 };
 pub(crate) use super::positions::{ModuleAccount, NoPositions, OpenPosition, Positions};
 pub(crate) use super::source::{Read, StateSource};

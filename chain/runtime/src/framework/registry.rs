@@ -181,7 +181,7 @@ impl Runtime for Modules {
             (find_module(unsigned.body.module).ok()?.claim)(
                 &unsigned.body.payload,
                 &unsigned.chain,
-                binding(unsigned)?,
+                proof_binding(unsigned)?,
             )
         };
         proof::verify(all.iter().map(claim))
@@ -211,7 +211,7 @@ fn with_proof(unsigned: &Unsigned, proof: Vec<u8>) -> Option<Unsigned> {
 
 /// Returns the value that binds a proof to its transaction: the transaction's id with an empty
 /// proof, which covers the chain id and every other field.
-fn binding(unsigned: &Unsigned) -> Option<Binding> {
+fn proof_binding(unsigned: &Unsigned) -> Option<Binding> {
     Some(with_proof(unsigned, Vec::new())?.id().0)
 }
 
@@ -225,7 +225,7 @@ pub fn add_proof(
     unsigned: &mut Unsigned,
     prove: impl FnOnce(&Binding) -> Result<Vec<u8>, ProofError>,
 ) -> Result<(), ProofError> {
-    let proof = binding(unsigned).as_ref().map(prove).transpose()?;
+    let proof = proof_binding(unsigned).as_ref().map(prove).transpose()?;
     if let Some(proven) = proof.and_then(|proof| with_proof(unsigned, proof)) {
         *unsigned = proven;
     }

@@ -12,7 +12,7 @@ use super::prelude::*;
 use super::registry::{Modules, Registry, action, find_module};
 
 /// The name of module 0 in JSON and in `chain.toml`.
-const LEDGER: &str = "ledger";
+const LEDGER_MODULE_NAME: &str = "ledger";
 
 /// Checks that a protocol version knows the action in `body`.
 ///
@@ -86,7 +86,7 @@ pub fn decode_act(body: &Body) -> Option<(&'static str, Value)> {
 /// Returns the name of an event's module and its data as JSON, or `None` if this release cannot decode it.
 pub fn decode_event(event: &Event) -> Option<(&'static str, Value)> {
     if let Some(event) = LedgerEvent::of(event) {
-        return Some((LEDGER, json!(event)));
+        return Some((LEDGER_MODULE_NAME, json!(event)));
     }
     let module = find_module(event.module).ok()?;
     Some((module.name, (module.event_json)(&event.data)?))
@@ -132,10 +132,10 @@ pub fn description(body: &Body, receipt: Option<&Receipt>) -> Description {
 pub fn describe_event(event: &Event) -> Message {
     let describe_by_name = || {
         let (module, data) = decode_event(event)?;
-        let name = Part::term(data.as_object()?.keys().next()?);
+        let name = Part::from_variant_name(data.as_object()?.keys().next()?);
         Some(message!(
             "Event of the module {module}: {name}",
-            module = Part::term(module),
+            module = Part::from_variant_name(module),
             name
         ))
     };
@@ -182,7 +182,11 @@ pub fn describe_event(event: &Event) -> Message {
             time = Time(terms.until_ms)
         ),
         Some(LedgerEvent::Hold { hold, state, .. }) => {
-            message!("Hold {hold} {state}", hold, state = Part::term(state))
+            message!(
+                "Hold {hold} {state}",
+                hold,
+                state = Part::from_variant_name(state)
+            )
         }
         Some(LedgerEvent::Scheduled { at_ms, .. }) => {
             message!("Scheduled for {time}", time = Time(*at_ms))
@@ -237,7 +241,7 @@ pub fn error_code(result: u16) -> &'static str {
 /// Describes all modules with JSON Schemas, and lists the parameters and result codes.
 pub fn schemas(all: &mut SchemaGenerator) -> Value {
     let ledger = (
-        LEDGER,
+        LEDGER_MODULE_NAME,
         json!({ "number": 0, "since": 2, "event": all.subschema_for::<LedgerEvent>() }),
     );
     let modules = Modules::ALL

@@ -45,6 +45,6 @@ impl Registry for Modules {
     ];
 
     fn uncovered_account(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        accounts::uncovered(state)
+        accounts::describe_underfunded_account(state)
     }
 }

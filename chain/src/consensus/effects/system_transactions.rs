@@ -22,7 +22,7 @@ const DUTY_LANE: u8 = 15;
 
 impl Engine {
     /// Signs a system transaction and adds it to the mempool, unless a simulation shows that it would fail.
-    pub(super) fn submit_duty(&self, body: Body) -> Result<(), RunError> {
+    pub(super) fn submit_system_transaction(&self, body: Body) -> Result<(), RunError> {
         let EngineParts {
             ledger,
             clock,
@@ -74,9 +74,9 @@ impl Engine {
         drop(state);
         self.evidence = open;
 
-        self.evidence
-            .iter()
-            .try_for_each(|e| self.submit_duty(duties::Act::Evidence(e.encode()).body()))
+        self.evidence.iter().try_for_each(|e| {
+            self.submit_system_transaction(duties::Act::Evidence(e.encode()).body())
+        })
     }
 
     /// Answers the open roll call, and schedules a retry in case the chain does not record the
@@ -98,10 +98,10 @@ impl Engine {
             return Ok(());
         };
 
-        let links = [peers.connected(), peers.connected_followers()].concat();
+        let links = [peers.connected_validators(), peers.connected_followers()].concat();
         connected.retain(|key| links.contains(key));
         self.roll_call_at = now.plus(ROLL_CALL_RETRY_MS);
-        self.submit_duty(
+        self.submit_system_transaction(
             gov::Act::Answer {
                 roll_call,
                 connected,
@@ -123,7 +123,7 @@ impl Engine {
         let known = Reader(&*ledger.state()).address(&key.public())?;
         match advertise {
             Some(address) if status.has_seat() && known.as_ref() != Some(address) => {
-                self.submit_duty(duties::Act::Address(address.clone()).body())
+                self.submit_system_transaction(duties::Act::Address(address.clone()).body())
             }
             _ => Ok(()),
         }

@@ -4,41 +4,43 @@ use wmall_chain_api::{PlaceView, Subject};
 use wmall_ledger::{AccountId, AssetId, TransactionId};
 
 /// The key prefix of the entries by transaction id.
-const TRANSACTIONS: u8 = b't';
+const TRANSACTIONS_PREFIX: u8 = b't';
 
 /// The key prefix of the transactions by account.
-pub(super) const ACCOUNTS: u8 = b'A';
+pub(super) const ACCOUNTS_PREFIX: u8 = b'A';
 
 /// The key prefix of the entries by topic.
-const TOPICS: u8 = b'r';
+const TOPICS_PREFIX: u8 = b'r';
 
 /// The key prefix of the scheduled actions by account.
-const SCHEDULED: u8 = b's';
+const SCHEDULED_PREFIX: u8 = b's';
 
 /// The key of the indexed block range.
-pub(super) const BLOCKS: &[u8] = b"C";
+pub(super) const BLOCK_RANGE_KEY: &[u8] = b"C";
 
 /// The key prefix of the accounts that have received an asset. These entries stay when their blocks
 /// expire from the index.
-pub(super) const RECIPIENTS: u8 = b'H';
+pub(super) const RECIPIENTS_PREFIX: u8 = b'H';
 
 /// The key of the first block whose recipients are indexed. An index written by release 0.2.0 has
 /// no recipients.
-pub(super) const RECIPIENTS_FROM: &[u8] = b"h";
+pub(super) const RECIPIENTS_FROM_KEY: &[u8] = b"h";
 
 pub(super) fn transaction_key(id: &TransactionId) -> Vec<u8> {
-    [&[TRANSACTIONS][..], &id.0].concat()
+    [&[TRANSACTIONS_PREFIX][..], &id.0].concat()
 }
 
 /// Returns the key prefix for an account or topic. Topics can have any length, so they are hashed.
 pub(super) fn subject_key(subject: &Subject) -> Vec<u8> {
     match subject {
         // The state identifies an account by this prefix, and the index must agree with the state.
-        Subject::Account(id) => [&[ACCOUNTS][..], &AccountId(id.0).prefix()].concat(),
-        Subject::Scheduled(id) => [&[SCHEDULED][..], &AccountId(id.0).prefix()].concat(),
-        Subject::Topic(topic) => {
-            [&[TOPICS][..], blake3::hash(topic.as_bytes()).as_bytes()].concat()
-        }
+        Subject::Account(id) => [&[ACCOUNTS_PREFIX][..], &AccountId(id.0).prefix()].concat(),
+        Subject::Scheduled(id) => [&[SCHEDULED_PREFIX][..], &AccountId(id.0).prefix()].concat(),
+        Subject::Topic(topic) => [
+            &[TOPICS_PREFIX][..],
+            blake3::hash(topic.as_bytes()).as_bytes(),
+        ]
+        .concat(),
     }
 }
 
@@ -59,5 +61,5 @@ pub(super) fn position_from_key(key: &[u8]) -> Option<PlaceView> {
 }
 
 pub(super) fn recipients_key(asset: AssetId, account: &[u8]) -> Vec<u8> {
-    [&[RECIPIENTS][..], &asset.0.to_be_bytes(), account].concat()
+    [&[RECIPIENTS_PREFIX][..], &asset.0.to_be_bytes(), account].concat()
 }

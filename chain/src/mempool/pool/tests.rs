@@ -19,13 +19,17 @@ fn transaction(sender: u8, nonce: u64) -> Transaction {
 }
 
 fn add(pool: &mut Pool, transaction: Transaction, next: u64) -> Result<(), PoolRejection> {
-    pool.add(transaction, next, &Source::default()).map(drop)
+    pool.add(transaction, next, &TransactionSource::default())
+        .map(drop)
 }
 
 /// Takes a batch of at most `bytes`, and returns each transaction's sender and nonce.
 fn take_batch(pool: &mut Pool, bytes: usize) -> Vec<(u8, u64)> {
     let name = |t: &Transaction| (t.unsigned.sender.0[0], t.unsigned.nonce);
-    pool.take(bytes, Time(500)).iter().map(name).collect()
+    pool.take_for_batch(bytes, Time(500))
+        .iter()
+        .map(name)
+        .collect()
 }
 
 #[test]
@@ -60,7 +64,7 @@ fn lane_is_taken_in_nonce_order_without_gaps() {
     for nonce in 6..9 {
         pool.put_back(transaction(1, nonce));
     }
-    pool.advance(&(AccountId([1; 32]), 0), 8);
+    pool.advance_lane(&(AccountId([1; 32]), 0), 8);
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 8)]);
     assert_eq!(
         pool.expire(Time(500)),
@@ -68,7 +72,7 @@ fn lane_is_taken_in_nonce_order_without_gaps() {
     );
 
     // Requeuing also works after the lane was removed.
-    pool.advance(&(AccountId([1; 32]), 0), 9);
+    pool.advance_lane(&(AccountId([1; 32]), 0), 9);
     pool.put_back(transaction(1, 10));
     pool.put_back(transaction(1, 9));
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 9), (1, 10)]);
@@ -155,11 +159,11 @@ fn ready_transaction_evicts_from_gapped_lane() {
     add(&mut pool, transaction(4, 0), 0).unwrap();
     let second = (AccountId([2; 32]), 0);
     assert!(
-        pool.has(&second, 5) && !pool.has(&second, 6),
+        pool.has_waiting_transaction(&second, 5) && !pool.has_waiting_transaction(&second, 6),
         "the last of its lane went"
     );
 
-    let gone = pool.add(transaction(5, 0), 0, &Source::default());
+    let gone = pool.add(transaction(5, 0), 0, &TransactionSource::default());
     assert_eq!(gone, Ok(vec![transaction(2, 5).unsigned.id()]));
     add(&mut pool, transaction(5, 1), 0).unwrap();
     assert_eq!(
@@ -187,8 +191,8 @@ fn ready_transaction_evicts_from_gapped_lane() {
 #[test]
 fn one_token_may_use_half_of_the_pool() {
     let mut pool = Pool::new(4);
-    let shop = Source(Some("shop".into()));
-    let wallet = Source(Some("wallet".into()));
+    let shop = TransactionSource(Some("shop".into()));
+    let wallet = TransactionSource(Some("wallet".into()));
     (0..2).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &shop).unwrap()));
     assert_eq!(
         pool.add(transaction(2, 0), 0, &shop),
@@ -210,14 +214,14 @@ fn byte_quota_leaves_room_for_others_and_duties() {
         transaction
     };
 
-    let shop = Source(Some("shop".into()));
+    let shop = TransactionSource(Some("shop".into()));
     (0..2).for_each(|sender| drop(pool.add(long(sender), 0, &shop).unwrap()));
     assert_eq!(pool.add(long(2), 0, &shop), Err(PoolRejection::TooMany));
 
     (2..4).for_each(|sender| add(&mut pool, long(sender), 0).unwrap());
     assert_eq!(add(&mut pool, long(4), 0), Err(PoolRejection::Full));
 
-    (0..2).for_each(|_| pool.add_duty(long(4), 0));
+    (0..2).for_each(|_| pool.add_system_transaction(long(4), 0));
     assert_eq!(pool.len(), 5);
 }
 
@@ -231,7 +235,7 @@ fn in_flight_nonce_is_not_a_gap() {
         assert_eq!(take_batch(&mut pool, 1 << 20), [(1, nonce)]);
     }
 
-    pool.advance(&lane, 1);
+    pool.advance_lane(&lane, 1);
     pool.rewind_lane(&lane, 2, 1);
     pool.put_back(transaction(1, 2));
     assert_eq!(
@@ -251,10 +255,10 @@ fn lost_relayed_nonce_is_a_gap() {
     for nonce in 0..2 {
         add(&mut pool, transaction(1, nonce), 0).unwrap();
         assert_eq!(take_batch(&mut pool, 1 << 20), [(1, nonce)]);
-        pool.hand_over(&lane, nonce);
+        pool.forget_relayed_nonce(&lane, nonce);
     }
 
-    pool.advance(&lane, 1);
+    pool.advance_lane(&lane, 1);
     add(&mut pool, transaction(1, 2), 1).unwrap();
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
 }
@@ -304,7 +308,7 @@ fn excess_proofs_wait_without_blocking_others() {
     add(&mut pool, transaction(2, 0), 0).unwrap();
     assert_eq!(take_batch(&mut pool, 1 << 20), [(2, 0)]);
 
-    pool.resume_proofs();
+    pool.resume_deferred_lanes();
     let rest = take_batch(&mut pool, 1 << 20);
     assert_eq!((rest.len(), rest[0]), (9, (3, 0)));
 }

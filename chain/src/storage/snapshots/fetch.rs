@@ -15,7 +15,7 @@ use wmall_ledger::LightClient;
 use wmall_proto::FileId;
 use wmall_rbft::PublicKey;
 
-use super::{LocalSnapshot, MAX_PART, SnapshotError, Snapshots, UnfinishedGuard};
+use super::{LocalSnapshot, MAX_FETCHED_PART_BYTES, SnapshotError, Snapshots, UnfinishedGuard};
 use crate::fault_point::FaultPoint;
 
 /// A snapshot download in progress.
@@ -58,7 +58,7 @@ impl SnapshotDownload {
         run_blocking(move || {
             offered.check(client)?;
 
-            let _open = snapshots.begin();
+            let _open = snapshots.register_unfinished_snapshot();
             let is_missing = |(number, file): &(usize, FileId)| {
                 offered.check_file(*number, &snapshots.path(file)).is_err()
             };
@@ -86,7 +86,7 @@ impl SnapshotDownload {
         let file = self.snapshot.files().nth(number)?;
         let is_part = number < self.snapshot.index.parts.len();
         let max = if is_part {
-            MAX_PART
+            MAX_FETCHED_PART_BYTES
         } else {
             32 * (self.snapshot.index.sequence.0 + 1)
         };
@@ -155,7 +155,7 @@ fn verify_and_keep(
 ) -> Result<(), SnapshotError> {
     snapshots.check_can_write()?;
     snapshot.check_file(number, &next.path)?;
-    if snapshots.keep(&next.path)? != next.file {
+    if snapshots.sync_and_rename_to_file_id(&next.path)? != next.file {
         return Err(BadSnapshot::Index(
             "the file id in the index does not match the file's content".into(),
         )

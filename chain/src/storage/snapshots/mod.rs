@@ -45,9 +45,9 @@ const INDEX_EXTENSION: &str = "index";
 const READ_BUFFER_LEAVES: usize = 1 << 15;
 /// The largest part that is fetched from a peer or the archive. A part is loaded into memory whole. Version 1
 /// snapshots can have larger parts, which only the validator that wrote them can load.
-pub(crate) const MAX_PART: u64 = 512 << 20;
+pub(crate) const MAX_FETCHED_PART_BYTES: u64 = 512 << 20;
 /// Free space, in bytes, that snapshots leave on the volume for the logs.
-pub(crate) const RESERVED_BYTES: u64 = 2 << 30;
+pub(crate) const DISK_BYTES_RESERVED_FOR_LOGS: u64 = 2 << 30;
 
 /// A snapshot's index, with the certified checkpoints that prove it from the genesis.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -232,9 +232,9 @@ impl Snapshots {
     /// can be rebuilt from each snapshot.
     ///
     /// Returns `None` unless there are [`SNAPSHOTS_KEPT`] snapshots whose parts exist and are small enough to fetch.
-    pub(crate) fn needed_from(&self) -> Option<Sequence> {
+    pub(crate) fn first_block_to_retain(&self) -> Option<Sequence> {
         let fits = |part: &SnapshotPart| {
-            fs::metadata(self.path(&part.file)).is_ok_and(|m| m.len() <= MAX_PART)
+            fs::metadata(self.path(&part.file)).is_ok_and(|m| m.len() <= MAX_FETCHED_PART_BYTES)
         };
         let are_usable = self
             .all()
@@ -325,7 +325,7 @@ impl Snapshots {
         if self.is_interrupted.load(Ordering::Relaxed) {
             return Err(ErrorKind::Interrupted.into());
         }
-        if free_bytes(&self.directory)? < RESERVED_BYTES {
+        if free_bytes(&self.directory)? < DISK_BYTES_RESERVED_FOR_LOGS {
             Err(ErrorKind::StorageFull.into())
         } else {
             Ok(())
@@ -333,7 +333,7 @@ impl Snapshots {
     }
 
     /// Registers an unfinished snapshot. Cleanup spares its files while the guard is held.
-    pub(crate) fn begin(self: &Arc<Self>) -> UnfinishedGuard {
+    pub(crate) fn register_unfinished_snapshot(self: &Arc<Self>) -> UnfinishedGuard {
         self.unfinished.fetch_add(1, Ordering::Relaxed);
         UnfinishedGuard(self.clone())
     }
@@ -351,7 +351,7 @@ impl Snapshots {
     }
 
     /// Syncs the file at `path` and renames it to its file id.
-    fn keep(&self, path: &Path) -> Result<FileId, SnapshotError> {
+    fn sync_and_rename_to_file_id(&self, path: &Path) -> Result<FileId, SnapshotError> {
         let file = File::open(path)?;
         file.sync_all()?;
         let id = file_id(BufReader::new(file))?;
@@ -360,7 +360,7 @@ impl Snapshots {
     }
 
     /// Writes and syncs a part, unless a file with its id already exists.
-    fn keep_part(&self, bytes: &[u8]) -> Result<FileId, SnapshotError> {
+    fn write_part_if_missing(&self, bytes: &[u8]) -> Result<FileId, SnapshotError> {
         let id = file_id(bytes)?;
         if !self.path(&id).exists() {
             self.check_can_write()?;
@@ -436,7 +436,11 @@ impl Snapshots {
     }
 
     /// Reads and verifies a part. Deletes it if it is invalid, so that it can be fetched again.
-    fn part(&self, snapshot: &LocalSnapshot, number: usize) -> Result<Vec<Leaf>, SnapshotError> {
+    fn read_verified_part(
+        &self,
+        snapshot: &LocalSnapshot,
+        number: usize,
+    ) -> Result<Vec<Leaf>, SnapshotError> {
         let part = snapshot
             .index
             .parts
@@ -452,13 +456,13 @@ impl Snapshots {
     }
 
     /// Verifies each part of a snapshot and adds its leaves to `state`.
-    pub(crate) fn build(
+    pub(crate) fn add_parts_to_state(
         &self,
         snapshot: &LocalSnapshot,
         state: &NewState,
     ) -> Result<(), SnapshotError> {
         for number in 0..snapshot.index.parts.len() {
-            state.add(self.part(snapshot, number)?)?;
+            state.add(self.read_verified_part(snapshot, number)?)?;
         }
         Ok(())
     }
@@ -469,15 +473,15 @@ impl Snapshots {
         snapshot: &LocalSnapshot,
         state: &mut LedgerState,
     ) -> Result<(), SnapshotError> {
-        let new = state.begin_new()?;
-        self.build(snapshot, &new)?;
+        let new = state.begin_replacement_state()?;
+        self.add_parts_to_state(snapshot, &new)?;
         state.replace(new, &snapshot.checkpoint, &snapshot.ends)?;
-        state.tidy();
+        state.delete_replaced_state();
         Ok(())
     }
 
     /// Streams the leaves of a snapshot's history, without verifying them.
-    fn history(
+    fn read_history_leaves(
         &self,
         snapshot: &LocalSnapshot,
     ) -> Result<impl Iterator<Item = Digest> + use<>, SnapshotError> {
@@ -485,35 +489,44 @@ impl Snapshots {
     }
 
     /// Whether a snapshot's history contains the local block at `height`.
-    pub(crate) fn extends(
+    pub(crate) fn history_contains_local_block(
         &self,
         snapshot: &LocalSnapshot,
         blocks: &BlockLog,
         height: Sequence,
     ) -> Result<bool, SnapshotError> {
-        check_history(self.history(snapshot)?, &snapshot.checkpoint.checkpoint)?;
-        Ok(self.history(snapshot)?.nth(height.0 as usize) == Some(blocks.leaf(height)?))
+        check_history(
+            self.read_history_leaves(snapshot)?,
+            &snapshot.checkpoint.checkpoint,
+        )?;
+        Ok(
+            self.read_history_leaves(snapshot)?.nth(height.0 as usize)
+                == Some(blocks.leaf(height)?),
+        )
     }
 
     /// Streams the history leaves of the newest snapshot whose history file verifies.
     pub(crate) fn newest_history(&self) -> Option<impl Iterator<Item = Digest> + use<>> {
         self.all().into_iter().rev().find_map(|snapshot| {
             check_history(
-                self.history(&snapshot).ok()?,
+                self.read_history_leaves(&snapshot).ok()?,
                 &snapshot.checkpoint.checkpoint,
             )
             .ok()?;
-            self.history(&snapshot).ok()
+            self.read_history_leaves(&snapshot).ok()
         })
     }
 
     /// Makes the block log continue after a snapshot, with the history needed to prove all earlier blocks.
-    pub(crate) fn begin_log(
+    pub(crate) fn restart_block_log_after(
         &self,
         snapshot: &LocalSnapshot,
         blocks: &BlockLog,
     ) -> Result<(), SnapshotError> {
-        check_history(self.history(snapshot)?, &snapshot.checkpoint.checkpoint)?;
-        Ok(blocks.restart_after(snapshot.index.sequence, self.history(snapshot)?)?)
+        check_history(
+            self.read_history_leaves(snapshot)?,
+            &snapshot.checkpoint.checkpoint,
+        )?;
+        Ok(blocks.restart_after(snapshot.index.sequence, self.read_history_leaves(snapshot)?)?)
     }
 }

@@ -12,7 +12,7 @@ use wmall_ledger::{
 use super::succeed::InheritedSnapshot;
 
 /// Maximum number of state entries read for one page of balances.
-const PAGE_ENTRIES: usize = 10_000;
+const MAX_ENTRIES_PER_BALANCE_PAGE: usize = 10_000;
 
 /// The state of a successor before its first block.
 pub(crate) struct OpeningState {
@@ -53,7 +53,7 @@ impl OpeningState {
         balances(
             &WithWrites(&self.inherited, self.writes()?),
             from,
-            PAGE_ENTRIES,
+            MAX_ENTRIES_PER_BALANCE_PAGE,
         )
     }
 

@@ -13,7 +13,7 @@ use super::{LocalSnapshot, SnapshotError, Snapshots};
 use crate::storage::state::NewState;
 
 /// Subdirectory of the genesis directory that holds the predecessor's snapshot.
-const PREDECESSOR: &str = "predecessor";
+const PREDECESSOR_DIRECTORY: &str = "predecessor";
 
 /// An error in creating or verifying the initial state of a successor chain.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +47,7 @@ pub enum SuccessionError {
     OtherChain(Digest),
 }
 
-fn failed(path: &Path, why: &dyn std::fmt::Display) -> SuccessionError {
+fn directory_error(path: &Path, why: &dyn std::fmt::Display) -> SuccessionError {
     SuccessionError::Folder {
         path: path.display().to_string(),
         why: why.to_string(),
@@ -76,8 +76,8 @@ pub fn succeed(
     snapshots: &Path,
     genesis: &Path,
 ) -> Result<Predecessor, SuccessionError> {
-    let first = LightClient::new(old).map_err(|e| failed(genesis, &e))?;
-    let found = Snapshots::read(snapshots, u64::MAX).map_err(|e| failed(snapshots, &e))?;
+    let first = LightClient::new(old).map_err(|e| directory_error(genesis, &e))?;
+    let found = Snapshots::read(snapshots, u64::MAX).map_err(|e| directory_error(snapshots, &e))?;
     let is_good = |snapshot: &&Arc<LocalSnapshot>| {
         snapshot.check(first.clone()).is_ok() && is_complete(&found, snapshot)
     };
@@ -86,7 +86,7 @@ pub fn succeed(
     let newest =
         newest.ok_or_else(|| SuccessionError::NoSnapshot(snapshots.display().to_string()))?;
 
-    let directory = genesis.join(PREDECESSOR);
+    let directory = genesis.join(PREDECESSOR_DIRECTORY);
     let copy = || {
         fs::create_dir_all(&directory)?;
         for file in newest.files() {
@@ -100,7 +100,7 @@ pub fn succeed(
             0o644,
         )?)
     };
-    copy().map_err(|e| failed(&directory, &e))?;
+    copy().map_err(|e| directory_error(&directory, &e))?;
 
     let checkpoint = newest.checkpoint.checkpoint.digest().0;
     Ok(Predecessor {
@@ -137,7 +137,7 @@ pub fn check_succession(
         return Ok(None);
     };
 
-    let path = directory.join(PREDECESSOR);
+    let path = directory.join(PREDECESSOR_DIRECTORY);
     if !is_complete(&snapshots, &snapshot) {
         let checkpoint = snapshot.checkpoint.checkpoint.digest();
         return Err(SuccessionError::NoState {
@@ -147,8 +147,10 @@ pub fn check_succession(
     }
 
     if let Some(old) = old {
-        let client = LightClient::new(old).map_err(|e| failed(directory, &e))?;
-        snapshot.check(client).map_err(|e| failed(&path, &e))?;
+        let client = LightClient::new(old).map_err(|e| directory_error(directory, &e))?;
+        snapshot
+            .check(client)
+            .map_err(|e| directory_error(&path, &e))?;
     }
 
     Ok(Some(snapshot.index.sequence))
@@ -175,9 +177,9 @@ impl InheritedSnapshot {
             return Ok(None);
         };
 
-        let directory = directory.join(PREDECESSOR);
+        let directory = directory.join(PREDECESSOR_DIRECTORY);
         let snapshots =
-            Snapshots::read(&directory, u64::MAX).map_err(|e| failed(&directory, &e))?;
+            Snapshots::read(&directory, u64::MAX).map_err(|e| directory_error(&directory, &e))?;
         let matches_genesis = |snapshot: &Arc<LocalSnapshot>| {
             let checkpoint = &snapshot.checkpoint.checkpoint;
             checkpoint.digest().0 == predecessor.checkpoint
@@ -202,7 +204,7 @@ impl InheritedSnapshot {
     /// Verifies each part of the snapshot and adds its leaves to `state`.
     pub(crate) fn build(&self, state: &NewState) -> Result<(), StateError> {
         self.snapshots
-            .build(&self.snapshot, state)
+            .add_parts_to_state(&self.snapshot, state)
             .map_err(|e| StateError(e.to_string()))
     }
 }

@@ -23,7 +23,7 @@ pub(crate) fn take(
     }: FrozenState,
     blocks: &BlockLog,
 ) -> Result<(), SnapshotError> {
-    let _open = snapshots.begin();
+    let _open = snapshots.register_unfinished_snapshot();
     let count = checkpoint.checkpoint.leaves;
     let cut = take_parts(
         snapshots,
@@ -46,7 +46,7 @@ pub(crate) fn take(
 
     let index = SnapshotIndex {
         sequence,
-        history: snapshots.keep(&path)?,
+        history: snapshots.sync_and_rename_to_file_id(&path)?,
         parts,
         ranges,
     };
@@ -71,7 +71,7 @@ fn take_parts(
             let file = Builder::new().spawn_scoped(scope, || {
                 let mut bytes = Vec::new();
                 leaves.iter().for_each(|leaf| write_leaf(&mut bytes, leaf));
-                snapshots.keep_part(&bytes)
+                snapshots.write_part_if_missing(&bytes)
             })?;
             let root = range_root(&range, leaves.iter().map(|(key, value)| (key, value)));
             let part = SnapshotPart {

@@ -151,7 +151,7 @@ pub(super) fn with_grouped_help(root: Command) -> Command {
 
 /// Replaces the help with the commands' names alone, which fit one screen.
 pub(super) fn with_short_help(root: Command) -> Command {
-    const PER_LINE: usize = 9;
+    const COMMANDS_PER_LINE: usize = 9;
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
     for CommandGroup {
@@ -161,7 +161,7 @@ pub(super) fn with_short_help(root: Command) -> Command {
         text += &format!("{heading}{title}:{heading:#}\n");
         text.extend(
             commands
-                .chunks(PER_LINE)
+                .chunks(COMMANDS_PER_LINE)
                 .map(|names| format!("  {}\n", names.join(" "))),
         );
     }

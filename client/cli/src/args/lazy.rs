@@ -13,14 +13,14 @@ thread_local! {
 
 /// Builds the command definition with `define`, but omits the subcommands of each [`Lazy`] group
 /// whose name is not on this process's command line. This shortens start-up.
-pub(super) fn only_named_groups(define: fn() -> Command) -> Command {
+pub(super) fn define_only_requested_groups(define: fn() -> Command) -> Command {
     SKIP_UNNAMED.set(true);
     let command = define();
     SKIP_UNNAMED.set(false);
     command
 }
 
-/// A group of subcommands that [`only_named_groups`] may skip.
+/// A group of subcommands that [`define_only_requested_groups`] may skip.
 #[derive(Debug)]
 pub(crate) struct Lazy<T>(pub(crate) T);
 

@@ -76,17 +76,17 @@ const VERSION: &str = concat!(
     env!("WMALL_BUILD_COMMIT"),
     ")"
 );
-const GLOBAL: &str = "Global options";
+const GLOBAL_OPTIONS_HEADING: &str = "Global options";
 
 /// Parses this process's command line. Exits the process if it is invalid or asks for help.
 pub(crate) fn parse() -> Args {
-    parse_valid().unwrap_or_else(parse_with_help)
+    try_parse_fast().unwrap_or_else(parse_with_help)
 }
 
 /// The fast path of parsing, which defines only the command groups that the command line names.
 /// Returns `None` if the command line is invalid or asks for help.
-fn parse_valid() -> Option<Args> {
-    let command = with_hyphen_values(lazy::only_named_groups(Args::command));
+fn try_parse_fast() -> Option<Args> {
+    let command = with_hyphen_values(lazy::define_only_requested_groups(Args::command));
     Args::from_arg_matches(&command.try_get_matches().ok()?).ok()
 }
 
@@ -115,7 +115,7 @@ fn exit_with_usage(error: &clap::Error) -> ! {
 
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
-        && let Some(hint) = suggest::for_unknown(&command(), &words, unknown)
+        && let Some(hint) = suggest::suggestions_for_unknown_command(&command(), &words, unknown)
     {
         let hint = if format == Format::Table {
             hint.replace('\n', "\n       ")
@@ -191,17 +191,17 @@ fn with_hyphen_values(command: clap::Command) -> clap::Command {
 pub(crate) struct Args {
     /// Configuration file of the client or, for commands that run or set up a node, of that node. [default
     /// for clients: ~/.config/wmall/client.toml]
-    #[arg(long, short, global = true, help_heading = GLOBAL, env = "WMALL_CONFIG", value_name = "FILE")]
+    #[arg(long, short, global = true, help_heading = GLOBAL_OPTIONS_HEADING, env = "WMALL_CONFIG", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Output format for results and errors.
-    #[arg(long, short, global = true, help_heading = GLOBAL, value_enum, default_value_t)]
+    #[arg(long, short, global = true, help_heading = GLOBAL_OPTIONS_HEADING, value_enum, default_value_t)]
     pub(crate) output: Format,
     /// Do not print progress or confirmations on stderr.
-    #[arg(long, short, global = true, help_heading = GLOBAL)]
+    #[arg(long, short, global = true, help_heading = GLOBAL_OPTIONS_HEADING)]
     pub(crate) quiet: bool,
     /// Maximum time to wait for the metadata nodes or for a transaction to become final, such as 5s.
     /// [default: `timeout` in the configuration (15s) for metadata nodes, 30s for the chain]
-    #[arg(long, global = true, help_heading = GLOBAL, value_parser = parse_duration, value_name = "TIME")]
+    #[arg(long, global = true, help_heading = GLOBAL_OPTIONS_HEADING, value_parser = parse_duration, value_name = "TIME")]
     pub(crate) timeout: Option<std::time::Duration>,
     #[command(subcommand)]
     pub(crate) command: Command,

@@ -38,7 +38,11 @@ pub(crate) fn all_commands(parent: &Command) -> Vec<(String, &Command)> {
 }
 
 /// Suggests commands for a command line in which `unknown` is not a subcommand.
-pub(super) fn for_unknown(root: &Command, line: &[String], unknown: &str) -> Option<String> {
+pub(super) fn suggestions_for_unknown_command(
+    root: &Command,
+    line: &[String],
+    unknown: &str,
+) -> Option<String> {
     let mut parent = root;
     let mut typed = String::new();
     for word in line.iter().take_while(|word| *word != unknown) {
@@ -115,7 +119,8 @@ mod tests {
         let root = crate::args::command();
         let suggest = |line: &str| {
             let words = Vec::from_iter(line.split(' ').map(String::from));
-            for_unknown(&root, &words, words.last().unwrap()).unwrap_or_default()
+            suggestions_for_unknown_command(&root, &words, words.last().unwrap())
+                .unwrap_or_default()
         };
 
         for (tried, commands) in SYNONYMS {

@@ -54,7 +54,7 @@ pub(crate) async fn require_confirmation(yes: bool, what: &str, hint: &str) -> R
     if !std::io::stdin().is_terminal() {
         eprintln!("{what}");
         let why = "this may lose acknowledged data and needs confirmation; nothing was changed";
-        return Err(Failure::refused(why).hint(hint));
+        return Err(Failure::refused_as_unsafe(why).hint(hint));
     }
 
     let what = what.to_string();

@@ -20,14 +20,14 @@ pub(crate) struct Context {
 
 impl Context {
     /// Returns the path of the node's configuration file. Unlike the client configuration, it has no default.
-    pub(crate) fn role_config(&self) -> Result<&Path, Failure> {
+    pub(crate) fn node_config_path(&self) -> Result<&Path, Failure> {
         self.config
             .as_deref()
             .ok_or_else(|| Failure::usage("specify the node's configuration with --config FILE"))
     }
 
     /// Confirms on stderr what a command has done, unless `--quiet` is set.
-    pub(crate) fn confirm(&self, done: impl std::fmt::Display) {
+    pub(crate) fn print_notice(&self, done: impl std::fmt::Display) {
         if !self.quiet {
             eprintln!("{done}");
         }
@@ -49,7 +49,11 @@ impl Context {
     }
 
     /// Returns the path of a file that the client keeps for this chain, next to its configuration.
-    pub(crate) fn chain_file(&self, chain: &ChainClient, kind: &str) -> Result<PathBuf, Failure> {
+    pub(crate) fn per_chain_file_path(
+        &self,
+        chain: &ChainClient,
+        kind: &str,
+    ) -> Result<PathBuf, Failure> {
         let name = format!(
             "{kind}-{:.16}",
             Hex::from(chain.genesis().id().0).to_string()

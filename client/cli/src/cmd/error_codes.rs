@@ -1,7 +1,7 @@
 //! The error codes that the command line adds to those of the store and the ledger.
 
 /// Each code with its meaning, for the manual's reference.
-pub(super) const CLI_CODES: &[(&str, &str)] = &[
+pub(super) const CLI_ERROR_CODES: &[(&str, &str)] = &[
     (
         "bad_config",
         "The configuration is missing or invalid. The error names the file and the setting.",

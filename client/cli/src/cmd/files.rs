@@ -28,7 +28,7 @@ pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
         let why = format!(
             "{} has more than {}",
             file.display(),
-            crate::output::bytes(max)
+            crate::output::format_bytes(max)
         );
         return Err(Failure::check("out_of_bounds", why).hint("docs/limits.md lists the limits"));
     }
@@ -49,7 +49,7 @@ pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
         return out
             .write_all(bytes)
             .and_then(|()| out.flush())
-            .map_err(|e| Failure::stdout(&e));
+            .map_err(|e| Failure::from_stdout_error(&e));
     }
 
     let is_renewal = || {
@@ -78,7 +78,7 @@ pub(crate) fn create_directory(directory: &Path) -> Result<(), Failure> {
 }
 
 /// Replaces a file atomically, so that an interrupted command leaves the old content.
-pub(crate) fn replace(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
+pub(crate) fn replace_file_atomically(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let written = OutFile::create(file).and_then(|mut out| {
         std::io::Write::write_all(out.file(), bytes)?;
         out.publish()

@@ -8,7 +8,7 @@ use crate::exit::Failure;
 use crate::output::line;
 
 /// Prints the completion script for `shell`.
-pub(crate) fn completions(shell: clap_complete::Shell) -> Result<(), Failure> {
+pub(crate) fn print_completions(shell: clap_complete::Shell) -> Result<(), Failure> {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut command(), "wmall", &mut text);
     line(String::from_utf8_lossy(&text).trim_end())

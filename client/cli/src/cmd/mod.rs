@@ -86,169 +86,215 @@ type CommandFuture<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>
 /// Boxes a command's future, creating it in a separate stack frame. In an unoptimised build, a
 /// single frame for the futures of all commands would take megabytes, and every poll would touch
 /// that memory.
-fn boxed<'a>(command: impl AsyncFnOnce() -> Result<(), Failure> + 'a) -> CommandFuture<'a> {
+fn box_command_future<'a>(
+    command: impl AsyncFnOnce() -> Result<(), Failure> + 'a,
+) -> CommandFuture<'a> {
     Box::pin(async move { command().await })
 }
 
 fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
     match command {
-        Command::Put(args) => boxed(async move || transfer::put(context, args).await),
-        Command::Get(args) => boxed(async move || transfer::get(context, args).await),
+        Command::Put(args) => box_command_future(async move || transfer::put(context, args).await),
+        Command::Get(args) => box_command_future(async move || transfer::get(context, args).await),
         Command::Verify(args) => {
-            boxed(async move || verify::verify(context, &args.source, args.deep).await)
+            box_command_future(async move || verify::verify(context, &args.source, args.deep).await)
         }
-        Command::Ls(args) => boxed(async move || list::ls(context, args).await),
-        Command::Rm(args) => boxed(async move || remove::rm(context, args).await),
-        Command::Sync(args) => boxed(async move || tree::sync::sync(context, args).await),
-        Command::Mirror(args) => boxed(async move || objects::mirror::run(context, args).await),
-        Command::Undelete(args) => boxed(async move || remove::undelete(context, args).await),
-        Command::Pool(Lazy(command)) => boxed(async move || buckets::pool(context, command).await),
+        Command::Ls(args) => box_command_future(async move || list::ls(context, args).await),
+        Command::Rm(args) => box_command_future(async move || remove::rm(context, args).await),
+        Command::Sync(args) => {
+            box_command_future(async move || tree::sync::sync(context, args).await)
+        }
+        Command::Mirror(args) => {
+            box_command_future(async move || objects::mirror::run(context, args).await)
+        }
+        Command::Undelete(args) => {
+            box_command_future(async move || remove::undelete(context, args).await)
+        }
+        Command::Pool(Lazy(command)) => {
+            box_command_future(async move || buckets::run_pool_command(context, command).await)
+        }
         Command::Bucket(Lazy(command)) => {
-            boxed(async move || buckets::bucket(context, command).await)
+            box_command_future(async move || buckets::run_bucket_command(context, command).await)
         }
         Command::Seal(Lazy(command)) => {
-            boxed(async move || objects::seal::run(context, command).await)
+            box_command_future(async move || objects::seal::run(context, command).await)
         }
-        Command::File(Lazy(command)) => boxed(async move || inspect::file(context, command).await),
+        Command::File(Lazy(command)) => {
+            box_command_future(async move || inspect::run_file_command(context, command).await)
+        }
         Command::Chunk(Lazy(command)) => {
-            boxed(async move || inspect::chunk(context, command).await)
+            box_command_future(async move || inspect::run_chunk_command(context, command).await)
         }
-        Command::Status => boxed(async move || status::status(context).await),
-        Command::Top => boxed(async move || top::run(context).await),
+        Command::Status => box_command_future(async move || status::status(context).await),
+        Command::Top => box_command_future(async move || top::run(context).await),
         Command::Config(Lazy(ConfigCommand::Show { origin })) => {
-            boxed(async move || show_config::show(context, origin))
+            box_command_future(async move || show_config::show_config_of_any_role(context, origin))
         }
-        Command::Dashboard { .. } => boxed(async move || identity::dashboard(context).await),
+        Command::Dashboard { .. } => {
+            box_command_future(async move || identity::dashboard(context).await)
+        }
         Command::Health { command, mailbox } => {
-            boxed(async move || health::run(context, command, mailbox.url).await)
+            box_command_future(async move || health::run(context, command, mailbox.url).await)
         }
-        Command::Doctor(args) => {
-            boxed(async move || doctor::run(context, &args.dir, args.node.as_deref()).await)
+        Command::Doctor(args) => box_command_future(async move || {
+            doctor::run(context, &args.dir, args.node.as_deref()).await
+        }),
+        Command::Events(args) => {
+            box_command_future(async move || events::events(context, &args).await)
         }
-        Command::Events(args) => boxed(async move || events::events(context, &args).await),
         Command::Capacity { command } => {
-            boxed(async move || capacity::capacity(context, command).await)
+            box_command_future(async move || capacity::capacity(context, command).await)
         }
-        Command::Node(Lazy(command)) => boxed(async move || topology::node(context, command).await),
-        Command::Disk(Lazy(command)) => boxed(async move || topology::disk(context, command).await),
-        Command::Layout(Lazy(command)) => boxed(async move || layout::run(context, command).await),
-        Command::Pg(Lazy(command)) => boxed(async move || topology::pg(context, command).await),
-        Command::Job(Lazy(command)) => boxed(async move || job::run(context, command).await),
+        Command::Node(Lazy(command)) => {
+            box_command_future(async move || topology::run_node_command(context, command).await)
+        }
+        Command::Disk(Lazy(command)) => {
+            box_command_future(async move || topology::run_disk_command(context, command).await)
+        }
+        Command::Layout(Lazy(command)) => {
+            box_command_future(async move || layout::run(context, command).await)
+        }
+        Command::Pg(Lazy(command)) => box_command_future(async move || {
+            topology::run_placement_group_command(context, command).await
+        }),
+        Command::Job(Lazy(command)) => {
+            box_command_future(async move || job::run(context, command).await)
+        }
         Command::Support(Lazy(SupportCommand::Bundle { file })) => {
-            boxed(async move || support::bundle(context, &file).await)
+            box_command_future(async move || support::write_support_bundle(context, &file).await)
         }
-        Command::Migrate(args) => boxed(async move || migrate::run(context, &args).await),
+        Command::Migrate(args) => {
+            box_command_future(async move || migrate::run(context, &args).await)
+        }
         Command::Upgrade(Lazy(command)) => {
-            boxed(async move || upgrade::run(context, command).await)
+            box_command_future(async move || upgrade::run(context, command).await)
         }
-        Command::User(Lazy(command)) => boxed(async move || identity::user(context, command).await),
-        Command::Audit(args) => boxed(async move || audit::audit(context, &args).await),
-        Command::Proof(args) => {
-            boxed(async move || proof::create_proof(context, args.cid, args.chunk).await)
+        Command::User(Lazy(command)) => {
+            box_command_future(async move || identity::run_user_command(context, command).await)
         }
-        Command::VerifyProof(args) => {
-            boxed(async move || proof::verify_proof(&args.proof, args.cid, args.data.as_deref()))
+        Command::Audit(args) => {
+            box_command_future(async move || audit::audit(context, &args).await)
         }
-        Command::Meta(Lazy(command)) => boxed(async move || meta::run(context, command).await),
-        Command::Cluster(Lazy(command)) => boxed(async move || cluster_init::cluster(command)),
-        Command::MetadataNode(Lazy(command)) => {
-            boxed(async move || role::metadata_node(context, command).await)
+        Command::Proof(args) => box_command_future(async move || {
+            proof::create_proof(context, args.cid, args.chunk).await
+        }),
+        Command::VerifyProof(args) => box_command_future(async move || {
+            proof::verify_proof(&args.proof, args.cid, args.data.as_deref())
+        }),
+        Command::Meta(Lazy(command)) => {
+            box_command_future(async move || meta::run(context, command).await)
         }
+        Command::Cluster(Lazy(command)) => {
+            box_command_future(async move || cluster_init::run_cluster_command(command))
+        }
+        Command::MetadataNode(Lazy(command)) => box_command_future(async move || {
+            role::run_metadata_node_command(context, command).await
+        }),
         Command::DataNode(Lazy(command)) => {
-            boxed(async move || role::data_node(context, command).await)
+            box_command_future(async move || role::run_data_node_command(context, command).await)
         }
-        Command::Gateway(Lazy(command)) => {
-            boxed(async move || nodes::gateway::gateway(context, command).await)
-        }
+        Command::Gateway(Lazy(command)) => box_command_future(async move || {
+            nodes::gateway::run_gateway_command(context, command).await
+        }),
         Command::Key(Lazy(command)) => {
-            boxed(async move || cluster::keys::key(context, command).await)
+            box_command_future(async move || cluster::keys::run_key_command(context, command).await)
         }
-        Command::Share(args) => boxed(async move || cluster::keys::share(&args)),
-        Command::Chain(Lazy(command)) => boxed(async move || commands::run(context, command).await),
-        Command::Asset(Lazy(command)) => {
-            boxed(async move || chain::asset::run(context, &context.chain()?, command).await)
+        Command::Share(args) => box_command_future(async move || cluster::keys::share(&args)),
+        Command::Chain(Lazy(command)) => {
+            box_command_future(async move || commands::run(context, command).await)
         }
-        Command::Member(Lazy(command)) => {
-            boxed(async move || loyalty::member::run(context, &context.chain()?, command).await)
-        }
+        Command::Asset(Lazy(command)) => box_command_future(async move || {
+            chain::asset::run(context, &context.chain()?, command).await
+        }),
+        Command::Member(Lazy(command)) => box_command_future(async move || {
+            loyalty::member::run(context, &context.chain()?, command).await
+        }),
         Command::Points(Lazy(command)) => {
-            boxed(async move || loyalty::program::run(context, command).await)
+            box_command_future(async move || loyalty::program::run(context, command).await)
         }
-        Command::Reserve(Lazy(command)) => {
-            boxed(async move || loyalty::reserve::run(context, &context.chain()?, command).await)
-        }
-        Command::Exchange(Lazy(command)) => {
-            boxed(async move || loyalty::exchange::run(context, &context.chain()?, command).await)
-        }
+        Command::Reserve(Lazy(command)) => box_command_future(async move || {
+            loyalty::reserve::run(context, &context.chain()?, command).await
+        }),
+        Command::Exchange(Lazy(command)) => box_command_future(async move || {
+            loyalty::exchange::run(context, &context.chain()?, command).await
+        }),
         Command::Settlement(Lazy(command)) => {
-            boxed(async move || loyalty::settlement::run(context, command).await)
+            box_command_future(async move || loyalty::settlement::run(context, command).await)
         }
-        Command::Equity(Lazy(command)) => {
-            boxed(async move || equity::shares::run(context, &context.chain()?, command).await)
-        }
-        Command::Market(Lazy(command)) => {
-            boxed(async move || equity::market::run(context, &context.chain()?, command).await)
-        }
-        Command::Gov(Lazy(command)) => {
-            boxed(async move || equity::gov::run(context, &context.chain()?, command).await)
-        }
+        Command::Equity(Lazy(command)) => box_command_future(async move || {
+            equity::shares::run(context, &context.chain()?, command).await
+        }),
+        Command::Market(Lazy(command)) => box_command_future(async move || {
+            equity::market::run(context, &context.chain()?, command).await
+        }),
+        Command::Gov(Lazy(command)) => box_command_future(async move || {
+            equity::gov::run(context, &context.chain()?, command).await
+        }),
         Command::Mall(Lazy(command)) => {
-            boxed(async move || mall::shop::run(context, command).await)
+            box_command_future(async move || mall::shop::run(context, command).await)
         }
-        Command::Order(Lazy(command)) => {
-            boxed(async move || mall::order::run(context, &context.chain()?, command).await)
-        }
-        Command::Ads(Lazy(command)) => {
-            boxed(async move || mall::ads::run(context, &context.chain()?, command).await)
-        }
+        Command::Order(Lazy(command)) => box_command_future(async move || {
+            mall::order::run(context, &context.chain()?, command).await
+        }),
+        Command::Ads(Lazy(command)) => box_command_future(async move || {
+            mall::ads::run(context, &context.chain()?, command).await
+        }),
         Command::Growth(Lazy(command)) => {
-            boxed(async move || equity::growth::run(context, command).await)
+            box_command_future(async move || equity::growth::run(context, command).await)
         }
-        Command::Message(Lazy(command)) => {
-            boxed(async move || mall::message::run(context, &context.chain()?, command).await)
-        }
-        Command::Data(Lazy(command)) => {
-            boxed(async move || mall::data::run(context, &context.chain()?, command).await)
-        }
+        Command::Message(Lazy(command)) => box_command_future(async move || {
+            mall::message::run(context, &context.chain()?, command).await
+        }),
+        Command::Data(Lazy(command)) => box_command_future(async move || {
+            mall::data::run(context, &context.chain()?, command).await
+        }),
         Command::Channel(Lazy(command)) => {
-            boxed(async move || privacy::channel::run(context, command).await)
+            box_command_future(async move || privacy::channel::run(context, command).await)
         }
-        Command::Bridge(Lazy(command)) => {
-            boxed(async move || privacy::bridge::run(context, &context.chain()?, command).await)
-        }
+        Command::Bridge(Lazy(command)) => box_command_future(async move || {
+            privacy::bridge::run(context, &context.chain()?, command).await
+        }),
         Command::Contract(Lazy(command)) => {
-            boxed(async move || extensions::contract::run(context, command).await)
+            box_command_future(async move || extensions::contract::run(context, command).await)
         }
         Command::Evm(Lazy(command)) => {
-            boxed(async move || extensions::evm::run(context, command).await)
+            box_command_future(async move || extensions::evm::run(context, command).await)
         }
         Command::Private(Lazy(command)) => {
-            boxed(async move || privacy::private::run(context, command).await)
+            box_command_future(async move || privacy::private::run(context, command).await)
         }
         Command::Credential(Lazy(command)) => {
-            boxed(async move || privacy::credential::run(context, command).await)
+            box_command_future(async move || privacy::credential::run(context, command).await)
         }
-        Command::Hidden(Lazy(command)) => {
-            boxed(async move || privacy::hidden::run(context, &context.chain()?, command).await)
-        }
+        Command::Hidden(Lazy(command)) => box_command_future(async move || {
+            privacy::hidden::run(context, &context.chain()?, command).await
+        }),
         Command::Explorer(Lazy(command)) => {
-            boxed(async move || web::explorer(context, command).await)
+            box_command_future(async move || web::run_explorer_command(context, command).await)
         }
-        Command::Wallet(Lazy(command)) => boxed(async move || web::wallet(context, command).await),
-        Command::Validator(Lazy(command)) => {
-            boxed(async move || validator::validator(context, command).await)
+        Command::Wallet(Lazy(command)) => {
+            box_command_future(async move || web::run_wallet_command(context, command).await)
         }
-        Command::Devnet(Lazy(command)) => boxed(async move || devnet::run(context, command).await),
-        Command::Completions { shell } => boxed(async move || manual::completions(shell)),
+        Command::Validator(Lazy(command)) => box_command_future(async move || {
+            validator::run_validator_command(context, command).await
+        }),
+        Command::Devnet(Lazy(command)) => {
+            box_command_future(async move || devnet::run(context, command).await)
+        }
+        Command::Completions { shell } => {
+            box_command_future(async move || manual::print_completions(shell))
+        }
         Command::Man {
             dir,
             markdown: true,
-        } => boxed(async move || reference::write(&dir)),
-        Command::Man { dir, .. } => boxed(async move || {
+        } => box_command_future(async move || reference::write_reference_pages(&dir)),
+        Command::Man { dir, .. } => box_command_future(async move || {
             manual::write_pages(&dir).inspect(|()| {
-                context.confirm(format!("wrote the manual pages to {}", dir.display()))
+                context.print_notice(format!("wrote the manual pages to {}", dir.display()))
             })
         }),
-        Command::Schemas => boxed(async move || crate::output::line(&schemas::text())),
+        Command::Schemas => {
+            box_command_future(async move || crate::output::line(&schemas::schema_document_text()))
+        }
     }
 }

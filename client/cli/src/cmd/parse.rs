@@ -8,17 +8,17 @@ use crate::exit::Failure;
 
 pub(crate) use wmall_runtime::human::{parse_bytes, parse_duration};
 
-pub(crate) fn parse_file(text: &str) -> Result<FileId, String> {
+pub(crate) fn parse_file_id(text: &str) -> Result<FileId, String> {
     text.parse()
         .map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
 }
 
 /// Parses an enum variant from its JSON name. Accepts hyphens in place of underscores.
-pub(crate) fn parse_choice<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
+pub(crate) fn parse_enum_variant<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_value(text.replace('-', "_").into()).map_err(|why| why.to_string())
 }
 
-pub(crate) fn parse_chunk(text: &str) -> Result<ChunkId, String> {
+pub(crate) fn parse_chunk_id(text: &str) -> Result<ChunkId, String> {
     text.parse()
         .map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
 }
@@ -26,7 +26,7 @@ pub(crate) fn parse_chunk(text: &str) -> Result<ChunkId, String> {
 /// Parses `BUCKET/NAME` if the text contains a slash, and a CID otherwise.
 pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
     if !text.contains('/') {
-        return parse_file(text).map(Source::File);
+        return parse_file_id(text).map(Source::File);
     }
     match parse_object(text)? {
         (bucket, Some(name)) => Ok(Source::Object(bucket, name)),
@@ -36,7 +36,7 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
 
 /// Like [`parse_source`], but the error's hint suggests `-r`. Use it in commands that can also work
 /// on a whole prefix.
-pub(crate) fn source_or_prefix(text: &str) -> Result<Source, Failure> {
+pub(crate) fn parse_source_or_suggest_recursive(text: &str) -> Result<Source, Failure> {
     let invalid = |why| Failure::usage(format!("invalid value {text:?}: {why}"));
     parse_source(text).map_err(|why| {
         invalid(why).hint("write BUCKET/NAME or a CID, or add -r for all of BUCKET/PREFIX/")
@@ -71,7 +71,7 @@ pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>
 }
 
 /// Parses a number of placement groups, which must be a power of two, and returns its base-2 logarithm.
-pub(crate) fn parse_groups(text: &str) -> Result<u8, String> {
+pub(crate) fn parse_pg_count_log2(text: &str) -> Result<u8, String> {
     let groups: Option<u32> = text
         .parse()
         .ok()

@@ -14,8 +14,8 @@ pub(crate) use wmall_ledger::{AccountId, AssetId, Body};
 pub(crate) use wmall_runtime::clock::now_ms;
 
 pub(crate) use crate::cmd::context::Context;
-pub(crate) use crate::cmd::files::{read, replace};
-pub(crate) use crate::cmd::parse::{parse_choice, parse_duration};
-pub(crate) use crate::cmd::render::{fields, name_of};
+pub(crate) use crate::cmd::files::{read, replace_file_atomically};
+pub(crate) use crate::cmd::parse::{parse_duration, parse_enum_variant};
+pub(crate) use crate::cmd::render::{format_fields, variant_name};
 pub(crate) use crate::exit::{Failure, Outcome};
-pub(crate) use crate::output::{Listing, line, printable, table, time};
+pub(crate) use crate::output::{PagedListing, line, printable, table, time};

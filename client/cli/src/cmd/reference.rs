@@ -8,12 +8,12 @@ use wmall_chain_runtime::{Modules, result_codes};
 use wmall_ledger::Runtime;
 use wmall_proto::ErrorCode;
 
-use super::error_codes::CLI_CODES;
+use super::error_codes::CLI_ERROR_CODES;
 use crate::args::suggest::all_commands;
 use crate::exit::Failure;
 
 /// Turns a doc comment into the text of a table cell, without its links to Rust items.
-fn cell(text: &str) -> String {
+fn markdown_cell(text: &str) -> String {
     let unlink = |piece: &str| {
         piece
             .strip_prefix('(')
@@ -28,13 +28,13 @@ fn cell(text: &str) -> String {
         .replace('|', "\\|")
 }
 
-fn table<const N: usize>(
+fn markdown_table<const N: usize>(
     columns: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> String {
     let rows = String::from_iter(
         rows.into_iter()
-            .map(|row| format!("| {} |\n", row.map(|text| cell(&text)).join(" | "))),
+            .map(|row| format!("| {} |\n", row.map(|text| markdown_cell(&text)).join(" | "))),
     );
     if rows.is_empty() {
         rows
@@ -133,7 +133,7 @@ fn modules_page() -> String {
             let named = module[kind]["$ref"]
                 .as_str()
                 .and_then(|path| generator.definitions().get(path.rsplit('/').next()?));
-            page += &table(
+            page += &markdown_table(
                 [kind, "fields", "description"],
                 variant_rows(named.unwrap_or(&module[kind])),
             );
@@ -158,7 +158,7 @@ fn parameters_page() -> String {
     "\n`wmall chain council parameters` shows and changes their values. The fees and the sizes of blocks are \
      [parameters of the chain itself](../configuration.md#chaintoml).\n"
         .to_string()
-        + &table(["parameter", "default", "range", "since protocol", "meaning"], rows)
+        + &markdown_table(["parameter", "default", "range", "since protocol", "meaning"], rows)
 }
 
 fn errors_page() -> String {
@@ -175,14 +175,14 @@ fn errors_page() -> String {
         ]
     });
 
-    let of_cli = table(
+    let of_cli = markdown_table(
         ["code", "meaning"],
-        CLI_CODES
+        CLI_ERROR_CODES
             .iter()
             .map(|(code, meaning)| [format!("`{code}`"), meaning.to_string()]),
     );
-    let of_store = table(["code", "meaning"], of_store);
-    let of_ledger = table(
+    let of_store = markdown_table(["code", "meaning"], of_store);
+    let of_ledger = markdown_table(
         ["result", "name", "code", "cause", "what to try"],
         of_ledger,
     );
@@ -192,7 +192,7 @@ fn errors_page() -> String {
     )
 }
 
-pub(super) fn write(directory: &Path) -> Result<(), Failure> {
+pub(super) fn write_reference_pages(directory: &Path) -> Result<(), Failure> {
     for (title, page) in [
         ("Commands", commands_page()),
         ("Modules", modules_page()),

@@ -8,7 +8,7 @@ use wmall_proto::versions::Versioning;
 
 use super::context::Context;
 use crate::exit::Failure;
-use crate::output::{bytes, printable, table, time};
+use crate::output::{format_bytes, printable, table, time};
 
 /// Formats the non-zero counts per redundancy grade on one line.
 pub(crate) fn format_grades(counts: &GradeCounts) -> String {
@@ -47,7 +47,11 @@ pub(crate) fn disk_table(nodes: &[NodeStatus]) -> String {
             d.id.to_string(),
             d.weight.to_string(),
             state(d).to_string(),
-            format!("{} of {}", bytes(d.used_bytes), bytes(d.capacity_bytes)),
+            format!(
+                "{} of {}",
+                format_bytes(d.used_bytes),
+                format_bytes(d.capacity_bytes)
+            ),
             d.slots.to_string(),
             d.pieces.to_string(),
             d.tickets.to_string(),
@@ -105,8 +109,8 @@ pub(crate) fn node_table(nodes: &[NodeStatus]) -> String {
                 n.sum(|d| d.pieces).to_string(),
                 format!(
                     "{} in {}",
-                    bytes(n.sum(|d| d.used_bytes)),
-                    bytes(n.sum(|d| d.segment_bytes))
+                    format_bytes(n.sum(|d| d.used_bytes)),
+                    format_bytes(n.sum(|d| d.segment_bytes))
                 ),
                 n.sum(|d| d.tickets).to_string(),
             ]
@@ -148,7 +152,7 @@ pub(crate) fn describe_snapshot(summary: &SnapshotSummary) -> String {
 }
 
 /// Formats one value per line, each after its name.
-pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
+pub(crate) fn format_fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
     let all = Vec::from_iter(all);
     let width = all.iter().map(|(name, _)| name.len()).fold(11, usize::max);
     all.into_iter()
@@ -157,14 +161,14 @@ pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> St
 }
 
 /// Returns the JSON name of an enum's variant.
-pub(crate) fn name_of(variant: impl serde::Serialize) -> String {
+pub(crate) fn variant_name(variant: impl serde::Serialize) -> String {
     serde_json::json!(variant)
         .as_str()
         .unwrap_or_default()
         .into()
 }
 
-pub(crate) fn show_versioning(versioning: Versioning) -> String {
+pub(crate) fn format_versioning(versioning: Versioning) -> String {
     match versioning {
         Versioning::Off => "off".into(),
         Versioning::Enabled => "enabled".into(),
@@ -180,7 +184,9 @@ pub(crate) fn show_versioning(versioning: Versioning) -> String {
     }
 }
 
-pub(crate) fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRule) -> String {
+pub(crate) fn describe_lifecycle_action(
+    LifecycleRule { action, filter, .. }: &LifecycleRule,
+) -> String {
     let mut parts = vec![match action {
         Action::Move(to) => format!("move to {}", to.pool),
         Action::Expire => "expire".into(),
@@ -201,12 +207,12 @@ pub(crate) fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRu
     parts.extend(
         filter
             .larger_than
-            .map(|size| format!("over {}", bytes(size))),
+            .map(|size| format!("over {}", format_bytes(size))),
     );
     parts.extend(
         filter
             .smaller_than
-            .map(|size| format!("under {}", bytes(size))),
+            .map(|size| format!("under {}", format_bytes(size))),
     );
     parts.extend(filter.from_ms.map(|ms| format!("from {}", time(ms))));
     parts.extend(filter.is_disabled.then(|| "disabled".into()));
@@ -215,7 +221,7 @@ pub(crate) fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRu
 }
 
 /// Describes a rule, and what it does to the existing objects.
-pub(crate) fn describe_effect(rule: &LifecycleRule, plan: Option<RulePlan>) -> String {
+pub(crate) fn describe_lifecycle_effect(rule: &LifecycleRule, plan: Option<RulePlan>) -> String {
     let age = wmall_proto::health::span(rule.objects.older_than_ms);
     let scope = match rule.objects.prefix.as_str() {
         "" => "in the whole bucket".into(),
@@ -227,11 +233,14 @@ pub(crate) fn describe_effect(rule: &LifecycleRule, plan: Option<RulePlan>) -> S
             format!(
                 "{} object(s) with {} at once, and {} more later",
                 plan.objects,
-                bytes(plan.bytes),
+                format_bytes(plan.bytes),
                 plan.later
             )
         },
     );
 
-    format!("{} after {age} {scope}: {count}", describe_action(rule))
+    format!(
+        "{} after {age} {scope}: {count}",
+        describe_lifecycle_action(rule)
+    )
 }

@@ -63,7 +63,7 @@ impl OutputSchemas {
 
 /// Builds the schema document: an object with a property for each command, `error` for a failure printed on
 /// stderr, and `log` for JSON log lines.
-fn document() -> Value {
+fn schema_document() -> Value {
     let definitions = SchemaSettings::draft2020_12()
         .for_serialize()
         .into_generator();
@@ -96,7 +96,7 @@ fn document() -> Value {
 }
 
 /// Formats the document with one line per command and per definition, so that diffs stay small.
-pub(crate) fn text() -> String {
+pub(crate) fn schema_document_text() -> String {
     let lines = |members: &Map<String, Value>| {
         let line = |(name, value): (&String, &Value)| {
             format!("    {}: {value}", Value::from(name.as_str()))
@@ -111,7 +111,7 @@ pub(crate) fn text() -> String {
         format!("  {}: {text}", Value::from(name.as_str()))
     };
 
-    let members: Vec<String> = document()
+    let members: Vec<String> = schema_document()
         .as_object()
         .into_iter()
         .flatten()
@@ -384,7 +384,7 @@ mod tests {
 
     #[test]
     fn every_schema_belongs_to_a_command() {
-        let document = document();
+        let document = schema_document();
         let root = command();
         let names = document["properties"].as_object().unwrap().keys();
 
@@ -399,8 +399,11 @@ mod tests {
 
     #[test]
     fn schema_file_is_up_to_date() {
-        let text = text() + "\n";
-        assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), document());
+        let text = schema_document_text() + "\n";
+        assert_eq!(
+            serde_json::from_str::<Value>(&text).unwrap(),
+            schema_document()
+        );
 
         let known = include_str!("../../../../docs/schemas.json");
         assert!(

@@ -12,7 +12,7 @@ use wmall_runtime::tls::TlsFiles;
 
 use super::chain::account::{SignArgs, load_key_file};
 use super::context::Context;
-use super::nodes::role::shutdown;
+use super::nodes::role::install_shutdown_handlers;
 use crate::cmd::chain::account::load_key_for;
 use crate::cmd::mall::message::MailboxArgs;
 use crate::exit::Failure;
@@ -24,7 +24,7 @@ pub(crate) enum ExplorerCommand {
     ///
     /// Reads the chain of the client configuration, and stores nothing locally. Histories need a validator with a
     /// transaction index.
-    Run(RunArgs),
+    Run(RunExplorerArgs),
     /// Sign the challenge on an explorer's sign-in page, and print the response.
     Sign {
         /// The challenge, which starts with the explorer's URL.
@@ -38,7 +38,7 @@ pub(crate) enum ExplorerCommand {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct RunArgs {
+pub(crate) struct RunExplorerArgs {
     /// Address to listen on. Any other than a loopback address needs --tls-cert or --allow-plain-http.
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7800")]
     listen: SocketAddr,
@@ -121,8 +121,11 @@ async fn open_store_if_configured(context: &Context) -> Result<Option<Client>, F
     }
 }
 
-pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Result<(), Failure> {
-    let RunArgs {
+pub(crate) async fn run_explorer_command(
+    context: &Context,
+    command: ExplorerCommand,
+) -> Result<(), Failure> {
+    let RunExplorerArgs {
         listen,
         url,
         auditors,
@@ -147,7 +150,7 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
                 sign_challenge(&challenge, &key, &account.unwrap_or(key.account()))
                     .ok_or_else(invalid)?;
 
-            context.confirm(format!(
+            context.print_notice(format!(
                 "paste this response only into the page at {url}; whoever has it can see your account"
             ));
             return line(&response);
@@ -181,7 +184,7 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
         url,
         auditors,
     };
-    let stop = shutdown(exit_with_parent)?;
+    let stop = install_shutdown_handlers(exit_with_parent)?;
     let explorer = Explorer::bind(
         context.chain()?,
         open_store_if_configured(context).await?,
@@ -202,7 +205,10 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
         .map_err(failed)
 }
 
-pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<(), Failure> {
+pub(crate) async fn run_wallet_command(
+    context: &Context,
+    command: WalletCommand,
+) -> Result<(), Failure> {
     let WalletCommand::Open {
         keystore,
         key,
@@ -239,7 +245,7 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
         address_secret,
         cart_directory,
     };
-    let stop = shutdown(false)?;
+    let stop = install_shutdown_handlers(false)?;
     let wallet = Wallet::bind(
         context.chain()?,
         open_store_if_configured(context).await?,
@@ -252,7 +258,7 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
         wallet.use_mailbox(service);
     }
 
-    context.confirm(
+    context.print_notice(
         "open this link in a browser on this machine; it works once, and Ctrl-C closes the wallet",
     );
     line(&wallet.link())?;

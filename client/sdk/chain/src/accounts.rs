@@ -55,8 +55,8 @@ impl ChainClient {
     pub async fn holdings(&self, id: &AccountId) -> Result<(Vec<Holding>, u64), ChainError> {
         match self
             .network
-            .inquire(self.nearest().await?, |client| async move {
-                self.holdings_at(&client, id).await
+            .inquire(self.connect_nearest().await?, |client| async move {
+                self.holdings_from_validator(&client, id).await
             })
             .await
         {
@@ -83,13 +83,13 @@ impl ChainClient {
         from: Option<Key>,
     ) -> Result<(AccountPage, u64), ChainError> {
         self.network
-            .inquire(self.nearest().await?, |client| async move {
-                self.page_at(&client, id, from).await
+            .inquire(self.connect_nearest().await?, |client| async move {
+                self.holdings_page_from_validator(&client, id, from).await
             })
             .await
     }
 
-    async fn holdings_at(
+    async fn holdings_from_validator(
         &self,
         client: &WsClient,
         id: &AccountId,
@@ -105,10 +105,12 @@ impl ChainClient {
             }
         }
 
-        let (mut page, mut height) = self.page_at(client, id, None).await?;
+        let (mut page, mut height) = self.holdings_page_from_validator(client, id, None).await?;
         let mut holdings = std::mem::take(&mut page.holdings);
         while let Some(from) = page.next {
-            let (next, at) = self.page_at(client, id, Some(from)).await?;
+            let (next, at) = self
+                .holdings_page_from_validator(client, id, Some(from))
+                .await?;
             page = next;
             height = height.min(at);
             holdings.append(&mut page.holdings);
@@ -118,7 +120,7 @@ impl ChainClient {
         Ok((holdings, height))
     }
 
-    async fn page_at(
+    async fn holdings_page_from_validator(
         &self,
         client: &WsClient,
         id: &AccountId,
@@ -136,7 +138,7 @@ impl ChainClient {
     }
 
     /// Reads an account's balance of `asset`, or its keys and nonces if `asset` is `None`.
-    pub(crate) async fn entry(
+    pub(crate) async fn proven_account_entry(
         &self,
         first: Connection,
         id: &AccountId,

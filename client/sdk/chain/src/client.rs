@@ -164,7 +164,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn any(&self) -> Result<WsClient, ChainError> {
-        self.network.dialer.detach(self.nearest().await?)
+        self.network.dialer.detach(self.connect_nearest().await?)
     }
 
     /// Returns the RPC addresses of the configured validators.
@@ -182,7 +182,7 @@ impl ChainClient {
     }
 
     /// Connects to the nearest up-to-date validator.
-    pub(crate) async fn nearest(&self) -> Result<Connection, ChainError> {
+    pub(crate) async fn connect_nearest(&self) -> Result<Connection, ChainError> {
         self.connect(self.network.nearest().await).await
     }
 
@@ -224,7 +224,7 @@ impl ChainClient {
     /// ```
     pub async fn block(&self, height: Option<u64>) -> Result<BlockView, ChainError> {
         self.network
-            .inquire(self.nearest().await?, |client| async move {
+            .inquire(self.connect_nearest().await?, |client| async move {
                 client.block(height).await.map_err(failed)
             })
             .await
@@ -298,7 +298,11 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn validators(&self) -> Result<ValidatorsView, ChainError> {
-        self.nearest().await?.validators().await.map_err(failed)
+        self.connect_nearest()
+            .await?
+            .validators()
+            .await
+            .map_err(failed)
     }
 
     /// Returns the chain parameters in force, as one validator reports them.
@@ -307,7 +311,11 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn parameters(&self) -> Result<ParametersView, ChainError> {
-        self.nearest().await?.parameters().await.map_err(failed)
+        self.connect_nearest()
+            .await?
+            .parameters()
+            .await
+            .map_err(failed)
     }
 
     /// Queries every configured validator, and returns each address with its status or error.

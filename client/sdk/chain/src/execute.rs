@@ -21,8 +21,8 @@ use crate::send::{Acknowledged, SendFailure};
 use crate::signing::{PreparedTransaction, Provable};
 
 /// Initial and maximum delay between checks of whether an attempt can still execute.
-const FIRST_PAUSE: Duration = Duration::from_millis(300);
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+const FIRST_ATTEMPT_CHECK_DELAY: Duration = Duration::from_millis(300);
+const MAX_ATTEMPT_CHECK_DELAY: Duration = Duration::from_secs(2);
 /// Number of blocks to fetch per request when searching the chain for a transaction that was sent.
 const BLOCKS_PER_REQUEST: u64 = 16;
 
@@ -50,7 +50,7 @@ pub struct SendError {
 }
 
 impl SendError {
-    pub(crate) fn of(error: ChainError, sent: &Unsigned) -> Self {
+    pub(crate) fn for_sent_transaction(error: ChainError, sent: &Unsigned) -> Self {
         Self {
             in_doubt: error
                 .is_in_doubt()
@@ -178,7 +178,7 @@ impl ChainClient {
         loop {
             // The last lane is reserved for the validators' system transactions.
             let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
-            let prepared = self.prepare(key, sponsor, action, lane).await;
+            let prepared = self.prepare_transaction(key, sponsor, action, lane).await;
             let attempt = prepared.map_err(|error| SendError {
                 error,
                 in_doubt: None,
@@ -190,11 +190,11 @@ impl ChainClient {
 
             let sending = async {
                 match self
-                    .send_before(&attempt.transaction, until, deadline)
+                    .send_with_deadline(&attempt.transaction, until, deadline)
                     .await
                 {
                     // A validator's claim that the nonce is used proves nothing. Wait until the
-                    // deadline instead of failing, so that `wait_until_void`, which runs
+                    // deadline instead of failing, so that `wait_until_unexecutable`, which runs
                     // concurrently, has time to prove that signing again is safe.
                     Err(SendFailure::NonceUsed(_)) => {
                         tokio::time::sleep_until(deadline.into()).await;
@@ -209,10 +209,10 @@ impl ChainClient {
 
             tokio::select! {
                 sent = sending => {
-                    let acknowledged = sent.map_err(|error| SendError::of(error, unsigned))?;
+                    let acknowledged = sent.map_err(|error| SendError::for_sent_transaction(error, unsigned))?;
                     return Ok(Executed { id: id.into(), acknowledged });
                 }
-                () = self.wait_until_void(&attempt) => {}
+                () = self.wait_until_unexecutable(&attempt) => {}
             }
 
             if Instant::now() >= deadline {
@@ -227,14 +227,20 @@ impl ChainClient {
     }
 
     /// Returns once it is proven that the attempt has not executed and never will.
-    async fn wait_until_void(&self, attempt: &PreparedTransaction) {
-        let mut pause = FIRST_PAUSE;
-        for first in self.home(&attempt.transaction.unsigned.sender).await.. {
+    async fn wait_until_unexecutable(&self, attempt: &PreparedTransaction) {
+        let mut pause = FIRST_ATTEMPT_CHECK_DELAY;
+        for first in self
+            .home_validator_index(&attempt.transaction.unsigned.sender)
+            .await..
+        {
             tokio::time::sleep(pause).await;
-            pause = MAX_PAUSE.min(pause * 3 / 2);
+            pause = MAX_ATTEMPT_CHECK_DELAY.min(pause * 3 / 2);
 
             if let Ok(client) = self.connect(first).await
-                && self.is_void(&client, attempt).await.unwrap_or(false)
+                && self
+                    .is_proven_unexecutable(&client, attempt)
+                    .await
+                    .unwrap_or(false)
             {
                 return;
             }
@@ -243,7 +249,7 @@ impl ChainClient {
 
     /// Returns whether it is proven that the transaction has not executed and never will. That is
     /// the case if it expired while its nonce was unused, or if another transaction used its nonce.
-    async fn is_void(
+    async fn is_proven_unexecutable(
         &self,
         client: &WsClient,
         attempt: &PreparedTransaction,

@@ -25,7 +25,7 @@ pub(crate) struct FileParts {
     pub(crate) count: u32,
 }
 
-fn unreadable(path: &Path, error: &std::io::Error) -> ChainError {
+fn file_read_error(path: &Path, error: &std::io::Error) -> ChainError {
     ChainError::Access {
         path: path.display().to_string(),
         why: error.to_string(),
@@ -34,7 +34,7 @@ fn unreadable(path: &Path, error: &std::io::Error) -> ChainError {
 
 impl FileParts {
     pub(crate) fn open(path: &Path) -> Result<Self, ChainError> {
-        let failed = |error| unreadable(path, &error);
+        let failed = |error| file_read_error(path, &error);
         let file = File::open(path).map_err(failed)?;
         let metadata = file.metadata().map_err(failed)?;
         let too_long = |_| ChainError::Refused(format!("{} is too large", path.display()));
@@ -74,7 +74,7 @@ impl FileParts {
         let now = self
             .file
             .metadata()
-            .map_err(|error| unreadable(&self.path, &error))?;
+            .map_err(|error| file_read_error(&self.path, &error))?;
         let is_same = now.len() == self.bytes && now.modified().ok() == self.modified;
         if is_same {
             Ok(())
@@ -85,7 +85,7 @@ impl FileParts {
 
     /// Reads one part of the file, and prefixes it with the part number and the part count. Fails
     /// if its content has changed since the file was opened.
-    pub(crate) fn part(&self, number: u32) -> Result<Vec<u8>, ChainError> {
+    pub(crate) fn read_part(&self, number: u32) -> Result<Vec<u8>, ChainError> {
         let at = u64::from(number) * PART_BYTES as u64;
         let mut data = [number.to_le_bytes(), self.count.to_le_bytes()].concat();
         data.resize(
@@ -98,20 +98,20 @@ impl FileParts {
                 Ok(data)
             }
             Err(error) if error.kind() != ErrorKind::UnexpectedEof => {
-                Err(unreadable(&self.path, &error))
+                Err(file_read_error(&self.path, &error))
             }
             _ => Err(ChainError::changed(&self.path)),
         }
     }
 
     /// Returns the part number if `data` is one of this file's parts.
-    pub(crate) fn number_of(&self, data: &[u8]) -> Result<Option<u32>, ChainError> {
+    pub(crate) fn matching_part_number(&self, data: &[u8]) -> Result<Option<u32>, ChainError> {
         let number = data
             .first_chunk()
             .map(|bytes| u32::from_le_bytes(*bytes))
             .filter(|n| *n < self.count);
         Ok(match number {
-            Some(number) if self.part(number)? == data => Some(number),
+            Some(number) if self.read_part(number)? == data => Some(number),
             _ => None,
         })
     }
@@ -130,15 +130,15 @@ mod tests {
             parts.topic,
             blake3::hash(&vec![1; PART_BYTES + 10]).to_hex().as_str()
         );
-        assert_eq!((parts.count, parts.part(1).unwrap().len()), (2, 18));
+        assert_eq!((parts.count, parts.read_part(1).unwrap().len()), (2, 18));
 
         file.as_file().write_all_at(&[2], 5).unwrap();
-        assert!(parts.part(0).unwrap_err().is_changed());
+        assert!(parts.read_part(0).unwrap_err().is_changed());
 
         file.as_file().set_len(PART_BYTES as u64 + 11).unwrap();
-        assert!(parts.part(1).is_ok() && parts.check_unchanged().unwrap_err().is_changed());
+        assert!(parts.read_part(1).is_ok() && parts.check_unchanged().unwrap_err().is_changed());
 
         file.as_file().set_len(PART_BYTES as u64).unwrap();
-        assert!(parts.part(1).unwrap_err().is_changed());
+        assert!(parts.read_part(1).unwrap_err().is_changed());
     }
 }

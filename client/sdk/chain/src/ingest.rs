@@ -20,10 +20,10 @@ use wmall_ledger::{Transaction, Unsigned, decode, encode, read_batch};
 
 use crate::ChainClient;
 use crate::file_parts::{FileParts, PART_BYTES};
-use crate::signing::{VALID_MS, chain_time};
+use crate::signing::{MIN_VALIDITY_MS, estimate_next_block_time};
 
 /// Number of nonce lanes used to send parts, and number of parts in flight per lane.
-const LANES: u8 = 8;
+const INGEST_NONCE_LANES: u8 = 8;
 const PARTS_PER_LANE: usize = 32;
 /// Number of parts per request: few enough to arrive within the timeout even on a lossy link with
 /// high latency.
@@ -61,12 +61,12 @@ impl FileParts {
         found: &mut BTreeMap<u32, u64>,
     ) -> Result<PlaceView, ChainError> {
         loop {
-            let page = indexed_page(client, &self.topic, from, ENTRIES_PER_PAGE).await?;
+            let page = topic_history_page(client, &self.topic, from, ENTRIES_PER_PAGE).await?;
             for entry in page.entries.iter().filter(|entry| entry.code == 0) {
                 let transaction: Transaction = decode(&entry.transaction.0)?;
                 let record = Record::of(&transaction.unsigned.body);
                 if let Some(number) = record
-                    .map(|record| self.number_of(&record.data))
+                    .map(|record| self.matching_part_number(&record.data))
                     .transpose()?
                     .flatten()
                 {
@@ -84,7 +84,7 @@ impl FileParts {
 
 /// Returns up to `limit` records of a topic, starting at `from`, or at the start of the validator's index if
 /// that is later.
-async fn indexed_page(
+async fn topic_history_page(
     client: &WsClient,
     topic: &str,
     mut from: PlaceView,
@@ -126,7 +126,7 @@ async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<
             height: view.height.unwrap_or(0),
             index: 0,
         };
-        while indexed_page(client, topic, block, 1).await?.next <= block {
+        while topic_history_page(client, topic, block, 1).await?.next <= block {
             tokio::time::sleep(INDEX_POLL_INTERVAL).await;
         }
     }
@@ -230,7 +230,7 @@ impl ChainClient {
                     let record =
                         Record::of(&transaction.unsigned.body).filter(|r| r.topic == parts.topic);
                     if let Some(record) = record {
-                        proven.extend(parts.number_of(&record.data)?);
+                        proven.extend(parts.matching_part_number(&record.data)?);
                     }
                 }
             }
@@ -265,7 +265,7 @@ impl ChainClient {
         missing: &[u32],
     ) -> Result<(u32, Option<String>), ChainError> {
         let body = |number: u32| {
-            let data = parts.part(number)?;
+            let data = parts.read_part(number)?;
             Ok::<_, ChainError>(
                 Record {
                     topic: parts.topic.clone(),
@@ -283,12 +283,12 @@ impl ChainClient {
             .await
             .map_err(failed)?
             .nonces;
-        let until = chain_time(&client).await? + VALID_MS;
+        let until = estimate_next_block_time(&client).await? + MIN_VALIDITY_MS;
 
         let mut taken = 0;
         let mut last_ids = Vec::new();
         let mut refused = None;
-        for (lane, numbers) in (0..LANES).zip(missing.chunks(PARTS_PER_LANE)) {
+        for (lane, numbers) in (0..INGEST_NONCE_LANES).zip(missing.chunks(PARTS_PER_LANE)) {
             let mut transactions = Vec::new();
             for (ahead, number) in (0..).zip(numbers) {
                 let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0) + ahead;

@@ -6,7 +6,7 @@ use wmall_ledger::{AccountId, Checkpoint, Holding, decode};
 
 use crate::ChainClient;
 
-const UNPROVEN: &str = "the inherited balances have no proof";
+const NO_PROOF_MESSAGE: &str = "the inherited balances have no proof";
 
 impl ChainClient {
     /// Returns the holdings that an account had when this chain succeeded its predecessor, as F + 1 validators
@@ -20,14 +20,14 @@ impl ChainClient {
         account: &AccountId,
     ) -> Result<Vec<Holding>, ChainError> {
         match self.genesis().predecessor {
-            Some(_) => self.inherited(account, None).await,
+            Some(_) => self.fetch_inherited_holdings(account, None).await,
             None => Ok(Vec::new()),
         }
     }
 
     /// Returns an account's inherited holdings, or only its holding of `asset`, as F + 1 validators
     /// report them.
-    pub(crate) async fn inherited(
+    pub(crate) async fn fetch_inherited_holdings(
         &self,
         account: &AccountId,
         asset: Option<u32>,
@@ -36,7 +36,7 @@ impl ChainClient {
         let request = |client: Connection| async move {
             client.inherited_holdings(id, asset).await.map_err(failed)
         };
-        let holdings = self.network.agree(UNPROVEN, request).await?;
+        let holdings = self.network.agree(NO_PROOF_MESSAGE, request).await?;
 
         holdings
             .iter()
@@ -57,7 +57,7 @@ impl ChainClient {
         let request = |client: Connection| async move {
             client.inherited_balances(from).await.map_err(failed)
         };
-        self.network.agree(UNPROVEN, request).await
+        self.network.agree(NO_PROOF_MESSAGE, request).await
     }
 
     /// Returns the predecessor's checkpoint from which this chain starts, verified against the genesis.
@@ -77,6 +77,8 @@ impl ChainClient {
                 .filter(|checkpoint| checkpoint.digest().0 == predecessor.checkpoint)
                 .ok_or_else(|| ChainError::NotProven("the genesis names another checkpoint".into()))
         };
-        self.network.inquire(self.nearest().await?, request).await
+        self.network
+            .inquire(self.connect_nearest().await?, request)
+            .await
     }
 }

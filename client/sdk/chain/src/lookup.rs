@@ -39,7 +39,7 @@ pub struct TransactionStatus {
 }
 
 /// Orders the states from least to most advanced.
-fn rank(state: TransactionState) -> u8 {
+fn progress_rank(state: TransactionState) -> u8 {
     match state {
         TransactionState::Unknown => 0,
         TransactionState::Dropped => 1,
@@ -51,7 +51,7 @@ fn rank(state: TransactionState) -> u8 {
 }
 
 /// Calls `chain_lookup`, or `chain_transaction` on a validator of an older release.
-async fn lookup(client: &WsClient, id: Hex) -> Result<LookupView, ChainError> {
+async fn look_up_transaction(client: &WsClient, id: Hex) -> Result<LookupView, ChainError> {
     match client.lookup(id).await {
         Err(CallError::Call(error)) if error.code() == METHOD_NOT_FOUND_CODE => {}
         response => return response.map_err(failed),
@@ -92,7 +92,10 @@ impl ChainClient {
                         .network
                         .dial_witness(validator, QUICK_CALL_TIMEOUT)
                         .await?;
-                    Ok::<_, ChainError>((status, self.status_at(&client, id).await?))
+                    Ok::<_, ChainError>((
+                        status,
+                        self.transaction_status_from_validator(&client, id).await?,
+                    ))
                 };
                 (validator, response.await)
             });
@@ -110,7 +113,7 @@ impl ChainClient {
                     best = best
                         .into_iter()
                         .chain([found])
-                        .max_by_key(|found: &TransactionStatus| rank(found.state));
+                        .max_by_key(|found: &TransactionStatus| progress_rank(found.state));
                 }
                 Err(why) => {
                     unreachable.push(address.clone());
@@ -120,7 +123,9 @@ impl ChainClient {
         }
 
         let best = best.ok_or(error)?;
-        if rank(best.state) < rank(TransactionState::Pending) && !witnesses.suffice() {
+        if progress_rank(best.state) < progress_rank(TransactionState::Pending)
+            && !witnesses.suffice()
+        {
             let why = best
                 .reason
                 .map_or_else(String::new, |why| format!(" ({why})"));
@@ -137,12 +142,16 @@ impl ChainClient {
 
     /// Returns the status that one validator reports, after verifying its proof of an ordered or
     /// final transaction.
-    async fn status_at(&self, client: &WsClient, id: Hex) -> Result<TransactionStatus, ChainError> {
+    async fn transaction_status_from_validator(
+        &self,
+        client: &WsClient,
+        id: Hex,
+    ) -> Result<TransactionStatus, ChainError> {
         let LookupView {
             mut state,
             reason,
             valid_until_ms,
-        } = lookup(client, id).await?;
+        } = look_up_transaction(client, id).await?;
 
         let mut height = None;
         let mut receipt = None;

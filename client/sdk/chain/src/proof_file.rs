@@ -26,7 +26,7 @@ use wmall_rbft::{Digest, Zip215};
 
 use crate::ChainClient;
 
-const MAGIC: &[u8] = b"wmall proof 1\n";
+const PROOF_FILE_MAGIC: &[u8] = b"wmall proof 1\n";
 
 /// Something that a proof file can prove. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -87,7 +87,7 @@ fn balance_to_json(value: &[u8]) -> Result<Value, ChainError> {
 
 impl Claim {
     /// Returns the state key of a claim about the state, and the function that decodes its value.
-    fn entry(self) -> Option<(Key, JsonDecoder)> {
+    fn state_key_and_decoder(self) -> Option<(Key, JsonDecoder)> {
         Some(match self {
             Self::Block { .. } | Self::Transaction { .. } => return None,
             Self::Balance { account, asset } => (holding_key(&account, asset), balance_to_json),
@@ -129,7 +129,7 @@ impl Claim {
 
 /// The proof of one claim, as a proof file stores it.
 #[derive(Debug, Clone, Encode, Decode)]
-enum Evidence {
+enum ClaimEvidence {
     Block(Header, Vec<Digest>, CertifiedCheckpoint),
     Receipt(Box<FinalReceipt>, Option<Transaction>),
     State(Claim, KeyProof, CertifiedCheckpoint),
@@ -150,7 +150,7 @@ pub struct Proven {
     pub value: Value,
 }
 
-impl Evidence {
+impl ClaimEvidence {
     fn checkpoint(&self) -> &CertifiedCheckpoint {
         match self {
             Self::Block(.., checkpoint) | Self::State(.., checkpoint) => checkpoint,
@@ -202,7 +202,7 @@ impl Evidence {
             Self::State(claim, proof, certified) => {
                 light.check(certified, &Zip215)?;
                 let (key, show) = claim
-                    .entry()
+                    .state_key_and_decoder()
                     .ok_or_else(|| invalid("the claim is not about the state"))?;
                 let checkpoint = &certified.checkpoint;
                 let value = proof
@@ -232,9 +232,9 @@ impl Evidence {
 /// [`ChainError::NotProven`] if the file is malformed, or if any claim does not hold for this genesis.
 pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, ChainError> {
     let body = file
-        .strip_prefix(MAGIC)
+        .strip_prefix(PROOF_FILE_MAGIC)
         .ok_or_else(|| ChainError::NotProven("this is not a proof file".into()))?;
-    let (ends, mut all): (Vec<CertifiedCheckpoint>, Vec<Evidence>) = decode(body)?;
+    let (ends, mut all): (Vec<CertifiedCheckpoint>, Vec<ClaimEvidence>) = decode(body)?;
     if all.is_empty() {
         return Err(ChainError::NotProven("the file has no claims".into()));
     }
@@ -243,7 +243,7 @@ pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, 
     all.sort_by_key(|evidence| evidence.checkpoint().checkpoint.epoch);
     let mut light = LightClient::new(genesis)?;
     let mut ends = ends.iter().peekable();
-    let verify = |evidence: &Evidence| {
+    let verify = |evidence: &ClaimEvidence| {
         while let Some(end) =
             ends.next_if(|end| end.checkpoint.epoch < evidence.checkpoint().checkpoint.epoch)
         {
@@ -258,10 +258,10 @@ async fn fetch_evidence(
     network: &Network,
     client: &WsClient,
     claim: Claim,
-) -> Result<Evidence, ChainError> {
+) -> Result<ClaimEvidence, ChainError> {
     if let Claim::Block { height } = claim {
         let found = network.fetch_block(client, height).await?;
-        return Ok(Evidence::Block(
+        return Ok(ClaimEvidence::Block(
             found.block.header,
             found.path,
             found.checkpoint,
@@ -273,17 +273,19 @@ async fn fetch_evidence(
         let proof = view
             .proof
             .ok_or_else(|| ChainError::NotFound(format!("transaction {id} is not final yet")))?;
-        return Ok(Evidence::Receipt(
+        return Ok(ClaimEvidence::Receipt(
             decode(&proof.0)?,
             view.transaction.map(|bytes| decode(&bytes.0)).transpose()?,
         ));
     }
 
     let view = client
-        .state_proof(Hex(claim.entry().map_or([0; 32], |(key, _)| key)))
+        .state_proof(Hex(claim
+            .state_key_and_decoder()
+            .map_or([0; 32], |(key, _)| key)))
         .await
         .map_err(failed)?;
-    Ok(Evidence::State(
+    Ok(ClaimEvidence::State(
         claim,
         decode(&view.proof.0)?,
         decode(&view.checkpoint.0)?,
@@ -308,9 +310,11 @@ impl ChainClient {
                 .map(|evidence| evidence.checkpoint().checkpoint.epoch.0)
                 .max();
             let (_, ends) = self.network.light_at(&client, epoch.unwrap_or(0)).await?;
-            let file = [MAGIC, &encode(&(ends, all))].concat();
+            let file = [PROOF_FILE_MAGIC, &encode(&(ends, all))].concat();
             verify_proof_file(&file, &self.network.genesis).map(|_| file)
         };
-        self.network.inquire(self.nearest().await?, request).await
+        self.network
+            .inquire(self.connect_nearest().await?, request)
+            .await
     }
 }

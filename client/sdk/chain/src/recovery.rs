@@ -57,8 +57,14 @@ impl ChainClient {
     }
 
     /// Returns an account's keys, with a proof if the token may see the account.
-    pub(crate) async fn signers(&self, account: &AccountId) -> Result<Option<Signers>, ChainError> {
-        match self.entry(self.nearest().await?, account, None).await {
+    pub(crate) async fn account_signers(
+        &self,
+        account: &AccountId,
+    ) -> Result<Option<Signers>, ChainError> {
+        match self
+            .proven_account_entry(self.connect_nearest().await?, account, None)
+            .await
+        {
             Err(ChainError::Refused(_)) => {
                 self.run_query(queries::Signers { account: *account }).await
             }

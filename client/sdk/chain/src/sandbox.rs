@@ -17,9 +17,9 @@ use wmall_rbft::{ChainId, Epoch, Sequence, Time};
 use crate::planner::error::{PlanError, Rejection};
 
 /// An account's starting balance and a merchant's deposit: 1,000 POINT.
-const FUNDS: u64 = 10_000_000;
+const INITIAL_FUNDS: u64 = 10_000_000;
 /// 2027-01-01, at midnight UTC.
-const START: Time = Time(1_798_761_600_000);
+const GENESIS_TIME: Time = Time(1_798_761_600_000);
 
 /// An in-memory chain with the POINT asset and no fees. Accounts have names, and each starts with
 /// 1,000 POINT.
@@ -48,7 +48,7 @@ impl Sandbox {
         let genesis = Genesis {
             version: Genesis::version_for(NEWEST_PROTOCOL),
             parameters: Parameters::default(),
-            time: START,
+            time: GENESIS_TIME,
             validators: (1..=4).map(validator).collect(),
             council: Council {
                 keys: vec![operator.public()],
@@ -63,10 +63,10 @@ impl Sandbox {
             chain: genesis.id(),
             state: BTreeMap::new(),
             height: 0,
-            time: START,
+            time: GENESIS_TIME,
             operator,
         };
-        this.apply(launch(&genesis, &Sections::new(), &this.state).map_err(sandbox_error)?);
+        this.apply_writes(launch(&genesis, &Sections::new(), &this.state).map_err(sandbox_error)?);
 
         this.run(
             &this.operator.for_account(council()),
@@ -75,11 +75,11 @@ impl Sandbox {
             }
             .body(),
         )?;
-        this.admit(this.operator.account(), "gateway", Role::Gateway)?;
+        this.admit_member(this.operator.account(), "gateway", Role::Gateway)?;
         Ok(this)
     }
 
-    fn apply(&mut self, writes: Writes) {
+    fn apply_writes(&mut self, writes: Writes) {
         for (key, value) in writes {
             self.state.remove(&key);
             self.state.extend(value.map(|value| (key, value)));
@@ -100,26 +100,31 @@ impl Sandbox {
         };
 
         let done = execute(&Modules, &self.state, &block).map_err(sandbox_error)?;
-        self.apply(done.writes);
+        self.apply_writes(done.writes);
         Ok(done.wake_at)
     }
 
-    fn admit(&mut self, account: AccountId, name: &str, role: Role) -> Result<Receipt, PlanError> {
+    fn admit_member(
+        &mut self,
+        account: AccountId,
+        name: &str,
+        role: Role,
+    ) -> Result<Receipt, PlanError> {
         let admit = members::Act::Admit {
             account,
             name: name.into(),
             roles: vec![role],
-            deposit: FUNDS,
+            deposit: INITIAL_FUNDS,
         };
         self.run(&self.operator.for_account(council()), admit.body())
     }
 
-    fn fund(&mut self, to: AccountId, purpose: &str) -> Result<Receipt, PlanError> {
+    fn fund_account(&mut self, to: AccountId, purpose: &str) -> Result<Receipt, PlanError> {
         self.run(
             &self.operator.clone(),
             reserve::Act::Attest {
                 to,
-                units: FUNDS,
+                units: INITIAL_FUNDS,
                 reference: format!("{purpose} {to}"),
             }
             .body(),
@@ -129,7 +134,7 @@ impl Sandbox {
     /// Returns the key of the account with this name.
     pub fn account(&mut self, name: &str) -> Result<KeyFile, PlanError> {
         let key = KeyFile::of_seed(blake3::hash(name.as_bytes()).into());
-        self.fund(key.account(), "start").map(|_| key)
+        self.fund_account(key.account(), "start").map(|_| key)
     }
 
     /// Admits a merchant that has `till` on its staff. The merchant's points have no decimals, and
@@ -142,8 +147,8 @@ impl Sandbox {
     ) -> Result<(), PlanError> {
         let key = self.account(name)?;
         let merchant = key.account();
-        self.admit(merchant, name, Role::Merchant)?;
-        self.fund(merchant, "deposit")?;
+        self.admit_member(merchant, name, Role::Merchant)?;
+        self.fund_account(merchant, "deposit")?;
 
         let steps = [
             points::Act::Create {
@@ -155,7 +160,7 @@ impl Sandbox {
             .body(),
             settlement::Act::Deposit {
                 merchant,
-                units: FUNDS,
+                units: INITIAL_FUNDS,
                 reference: String::new(),
             }
             .body(),

@@ -88,7 +88,7 @@ impl ChainClient {
     /// Returns the index of the validator to which an account's transactions are sent first. That
     /// is the account's home validator, which is derived from its id, or the nearest validator if
     /// the home validator is unavailable.
-    pub(crate) async fn home(&self, account: &AccountId) -> usize {
+    pub(crate) async fn home_validator_index(&self, account: &AccountId) -> usize {
         self.network
             .home_or_nearest(usize::from(account.0[0]) % self.network.validators.len().max(1))
             .await
@@ -122,12 +122,12 @@ impl ChainClient {
         until: Stage,
     ) -> Result<Acknowledged, ChainError> {
         Ok(self
-            .send_before(transaction, until, Instant::now() + self.network.timeout)
+            .send_with_deadline(transaction, until, Instant::now() + self.network.timeout)
             .await?)
     }
 
     /// Like `send_until`, with an explicit deadline, and an error that distinguishes a used nonce.
-    pub(crate) async fn send_before(
+    pub(crate) async fn send_with_deadline(
         &self,
         transaction: &Transaction,
         until: Stage,
@@ -139,7 +139,9 @@ impl ChainClient {
             return Err(SendFailure::Other(ChainError::Refused(why.to_string())));
         }
 
-        let home = self.home(&transaction.unsigned.sender).await;
+        let home = self
+            .home_validator_index(&transaction.unsigned.sender)
+            .await;
         let count = self.network.validators.len();
         let mut last_dial_error =
             ChainError::Unreachable("the configuration lists no validators".into());
@@ -196,7 +198,10 @@ impl ChainClient {
                 }
             };
 
-            match self.send_via(&client, &bytes, &id, until, wait_limit).await {
+            match self
+                .submit_and_await_proof(&client, &bytes, &id, until, wait_limit)
+                .await
+            {
                 Ok(acknowledged) => return Ok(acknowledged),
                 Err(AttemptFailure::Taken) => waits += 1,
                 Err(AttemptFailure::Refused(why, code)) => {
@@ -267,7 +272,7 @@ impl ChainClient {
     }
 
     /// Submits a transaction to one validator and waits for its proof.
-    async fn send_via(
+    async fn submit_and_await_proof(
         &self,
         client: &WsClient,
         transaction: &Bytes,

@@ -27,7 +27,7 @@ use wmall_rbft::PublicKey;
 use crate::ChainClient;
 
 /// Minimum validity period of a transaction, in milliseconds.
-pub(crate) const VALID_MS: u64 = 120_000;
+pub(crate) const MIN_VALIDITY_MS: u64 = 120_000;
 /// Number of distinct offsets, in milliseconds, that can be added to an expiry time to make it
 /// unique.
 const EXPIRY_SLOTS: u64 = 1 << 16;
@@ -53,7 +53,7 @@ fn unique_expiry_time(earliest: u64) -> u64 {
 }
 
 /// Estimates the time of the next block. Block time never goes back, so it can be ahead of a corrected clock.
-pub(crate) async fn chain_time(client: &WsClient) -> Result<u64, ChainError> {
+pub(crate) async fn estimate_next_block_time(client: &WsClient) -> Result<u64, ChainError> {
     let block_time = client.status().await.map_err(failed)?.block_time_ms;
     let now = clock::now_ms();
     Ok(block_time.clamp(now, now + MAX_VALID_MS))
@@ -83,7 +83,7 @@ impl From<Body> for Provable {
 }
 
 impl Provable {
-    fn prove(&self, unsigned: &mut Unsigned) -> Result<(), ChainError> {
+    fn attach_proof(&self, unsigned: &mut Unsigned) -> Result<(), ChainError> {
         let proven = self.prover.as_ref().map_or(Ok(()), |prover| {
             wmall_chain_runtime::add_proof(unsigned, &**prover)
         });
@@ -111,12 +111,15 @@ impl ChainClient {
     /// [`ChainError::Refused`] if the fee estimate fails, for example because the account cannot pay the fee
     /// or the key may not sign for it.
     pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
-        Ok(self.prepare(key, None, &body.into(), 0).await?.transaction)
+        Ok(self
+            .prepare_transaction(key, None, &body.into(), 0)
+            .await?
+            .transaction)
     }
 
     /// Fetches the nonce and a fee estimate, adds the action's proof if it needs one, and signs the
     /// transaction.
-    pub(crate) async fn prepare(
+    pub(crate) async fn prepare_transaction(
         &self,
         key: &KeyFile,
         sponsor: Option<&KeyFile>,
@@ -124,7 +127,7 @@ impl ChainClient {
         lane: u8,
     ) -> Result<PreparedTransaction, ChainError> {
         let request = |client: Connection| async move {
-            let until = clock::now_ms() + VALID_MS;
+            let until = clock::now_ms() + MIN_VALIDITY_MS;
             let unsigned = Unsigned::new(
                 &self.network.genesis.id(),
                 key.account(),
@@ -163,12 +166,12 @@ impl ChainClient {
             // The estimate ignores the nonce and the expiry time, so all four calls share one round trip.
             let (anchor, time, account, estimate) = tokio::join!(
                 client.checkpoint(None),
-                chain_time(&client),
+                estimate_next_block_time(&client),
                 client.account(key.account().into(), None),
                 client.estimate(Bytes(encode(&transaction))),
             );
             let anchor = anchor.ok().and_then(|bytes| decode(&bytes.0).ok());
-            transaction.unsigned.valid_until_ms = unique_expiry_time(time? + VALID_MS);
+            transaction.unsigned.valid_until_ms = unique_expiry_time(time? + MIN_VALIDITY_MS);
             transaction.unsigned.nonce = account
                 .map_err(failed)?
                 .nonces
@@ -177,7 +180,7 @@ impl ChainClient {
                 .unwrap_or(0);
             transaction.unsigned.max_fee = estimate.map_err(failed)?.fee.saturating_mul(2);
 
-            action.prove(&mut transaction.unsigned)?;
+            action.attach_proof(&mut transaction.unsigned)?;
             signers().for_each(|key| key.add_to(&mut transaction));
             Ok(PreparedTransaction {
                 transaction,
@@ -187,7 +190,8 @@ impl ChainClient {
 
         self.network
             .inquire(
-                self.connect(self.home(&key.account()).await).await?,
+                self.connect(self.home_validator_index(&key.account()).await)
+                    .await?,
                 request,
             )
             .await
@@ -200,7 +204,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn keys_of(&self, account: &AccountId) -> Result<Option<Vec<PublicKey>>, ChainError> {
-        Ok(self.signers(account).await?.map(|known| known.keys))
+        Ok(self.account_signers(account).await?.map(|known| known.keys))
     }
 
     /// Returns the council's current keys and how many of them must sign, verified by a proof.
@@ -209,7 +213,9 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the chain has no council.
     pub async fn council(&self) -> Result<(Vec<PublicKey>, u8), ChainError> {
-        let (account, _) = self.entry(self.nearest().await?, &council(), None).await?;
+        let (account, _) = self
+            .proven_account_entry(self.connect_nearest().await?, &council(), None)
+            .await?;
         let account =
             account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
         let account: Account = decode(&account)?;

@@ -107,7 +107,7 @@ impl ChainClient {
             );
         }
 
-        self.inherited(account, Some(asset.0))
+        self.fetch_inherited_holdings(account, Some(asset.0))
             .await?
             .pop()
             .map_or_else(|| decode_holding(None, asset), Ok)
@@ -129,7 +129,7 @@ impl ChainClient {
         let client = self.connect_indexed(PlaceView::default()).await?;
         let begun = Instant::now();
         let (current_holding, state) = self
-            .entry(
+            .proven_account_entry(
                 self.connect_indexed(PlaceView::default()).await?,
                 account,
                 Some(asset),

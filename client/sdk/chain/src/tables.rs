@@ -47,7 +47,11 @@ impl ChainClient {
             let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
             self.verify_entry_proof(&client, &view, key).await
         };
-        let (mut value, state) = match self.network.inquire(self.nearest().await?, request).await {
+        let (mut value, state) = match self
+            .network
+            .inquire(self.connect_nearest().await?, request)
+            .await
+        {
             Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key)?,
             found => found?,
         };
@@ -55,7 +59,7 @@ impl ChainClient {
         if value.is_none()
             && recheck
             && let Some(newest) = self
-                .newest_final()
+                .newest_final_height()
                 .await
                 .filter(|newest| *newest > state.height)
         {
@@ -70,7 +74,7 @@ impl ChainClient {
     }
 
     /// Returns the highest final block that any validator reports.
-    pub(crate) async fn newest_final(&self) -> Option<u64> {
+    pub(crate) async fn newest_final_height(&self) -> Option<u64> {
         self.statuses()
             .await
             .into_iter()
@@ -90,7 +94,7 @@ impl ChainClient {
 
     /// Asks every validator to prove a state key, and returns the proof with the newest certified
     /// checkpoint.
-    pub(crate) async fn newest_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
+    pub(crate) async fn newest_proven_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
         let request = |client: Connection| async move { self.proven_entry(&client, key).await };
         let ask_validator = async |validator: &Address| -> Option<ProvenEntry> {
             let (client, _) = self
@@ -110,7 +114,11 @@ impl ChainClient {
             .flatten();
         match all.max_by_key(|((certified, _), _)| certified.checkpoint.sequence) {
             Some(newest) => Ok(newest),
-            None => self.network.inquire(self.nearest().await?, request).await,
+            None => {
+                self.network
+                    .inquire(self.connect_nearest().await?, request)
+                    .await
+            }
         }
     }
 
@@ -124,7 +132,7 @@ impl ChainClient {
         table: &Table<K, V>,
         key: &K,
     ) -> Result<Option<V>, ChainError> {
-        match self.newest_entry(&table.key(key)).await {
+        match self.newest_proven_entry(&table.key(key)).await {
             Ok((_, value)) => Ok(value.map(|value| decode(&value)).transpose()?),
             Err(why) if self.has_no_checkpoint(&why).await => self.table_entry(table, key).await,
             Err(why) => Err(why),
@@ -221,7 +229,7 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the query is invalid.
     pub async fn query(&self, module: &str, query: Value) -> Result<Value, ChainError> {
-        self.nearest()
+        self.connect_nearest()
             .await?
             .query(module.into(), query)
             .await
@@ -238,7 +246,7 @@ impl ChainClient {
         module: &str,
         query: Value,
     ) -> Result<T, ChainError> {
-        query_at(&self.nearest().await?, module, query).await
+        query_validator(&self.connect_nearest().await?, module, query).await
     }
 
     /// Like [`Self::query_as`], for a typed query. Internal and unstable.
@@ -265,7 +273,7 @@ impl ChainClient {
         query: Q,
     ) -> Result<Option<Q::Response>, ChainError> {
         match self
-            .nearest()
+            .connect_nearest()
             .await?
             .query(Q::MODULE.into(), query.into_json())
             .await
@@ -286,7 +294,7 @@ impl ChainClient {
         module: &str,
         query: Value,
     ) -> Result<T, ChainError> {
-        query_at(&self.network.final_up_to(height).await?, module, query).await
+        query_validator(&self.network.final_up_to(height).await?, module, query).await
     }
 
     /// Returns the module parameters in force, as one validator reports them.
@@ -295,7 +303,7 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the validator's release has no module parameters.
     pub async fn module_parameters(&self) -> Result<Vec<ModuleParameterView>, ChainError> {
-        self.nearest()
+        self.connect_nearest()
             .await?
             .module_parameters()
             .await
@@ -304,7 +312,7 @@ impl ChainClient {
 
     /// Reads a table entry with a proof. Falls back to an unverified query if the access token does
     /// not permit the proof.
-    pub(crate) async fn entry_or_query<K: TableKey, V: Encode + Decode<()>>(
+    pub(crate) async fn proven_entry_or_query<K: TableKey, V: Encode + Decode<()>>(
         &self,
         table: &Table<K, V>,
         key: &K,
@@ -346,7 +354,7 @@ impl ChainClient {
     /// Fails if no validator responds.
     pub async fn protocol(&self) -> Result<u16, ChainError> {
         Ok(self
-            .nearest()
+            .connect_nearest()
             .await?
             .status()
             .await
@@ -356,7 +364,7 @@ impl ChainClient {
     }
 }
 
-pub(crate) async fn query_at<T: DeserializeOwned>(
+pub(crate) async fn query_validator<T: DeserializeOwned>(
     client: &Connection,
     module: &str,
     query: Value,

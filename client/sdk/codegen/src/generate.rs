@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::sources::{Layout, Module, Schema, UNIT, pascal_case};
 
-const NOTICE: &str = "Generated from the Rust types by `make codecs`. Do not edit.";
+const GENERATED_FILE_NOTICE: &str = "Generated from the Rust types by `make codecs`. Do not edit.";
 
-fn join<T>(
+fn map_and_join<T>(
     items: impl IntoIterator<Item = T>,
     separator: &str,
     show: impl FnMut(T) -> String,
@@ -17,22 +17,27 @@ fn join<T>(
 }
 
 /// Formats a layout as a source literal that is valid in both Python and TypeScript.
-fn literal(layout: &Layout) -> String {
-    let entry = |(name, layout): &(String, Layout)| format!("{name:?}: {}", literal(layout));
+fn layout_literal(layout: &Layout) -> String {
+    let entry = |(name, layout): &(String, Layout)| format!("{name:?}: {}", layout_literal(layout));
     match layout {
         Layout::Primitive(name) => format!("{name:?}"),
         Layout::Named(name) => format!("{name:?}"),
         Layout::Fixed(length) => format!("[\"fixed\", {length}]"),
-        Layout::Array(item, length) => format!("[\"array\", {}, {length}]", literal(item)),
-        Layout::List(item) => format!("[\"list\", {}]", literal(item)),
-        Layout::Option(item) => format!("[\"option\", {}]", literal(item)),
-        Layout::Tuple(items) => format!("[\"tuple\", [{}]]", join(items, ", ", literal)),
-        Layout::Struct(fields) => format!("[\"struct\", {{{}}}]", join(fields, ", ", entry)),
+        Layout::Array(item, length) => format!("[\"array\", {}, {length}]", layout_literal(item)),
+        Layout::List(item) => format!("[\"list\", {}]", layout_literal(item)),
+        Layout::Option(item) => format!("[\"option\", {}]", layout_literal(item)),
+        Layout::Tuple(items) => format!(
+            "[\"tuple\", [{}]]",
+            map_and_join(items, ", ", layout_literal)
+        ),
+        Layout::Struct(fields) => {
+            format!("[\"struct\", {{{}}}]", map_and_join(fields, ", ", entry))
+        }
         Layout::Enum(variants) if variants.is_empty() => "[\"enum\", {}]".into(),
         Layout::Enum(variants) => {
             format!(
                 "[\"enum\", {{\n        {},\n    }}]",
-                join(variants, ",\n        ", entry)
+                map_and_join(variants, ",\n        ", entry)
             )
         }
     }
@@ -40,15 +45,15 @@ fn literal(layout: &Layout) -> String {
 
 /// Returns the entries of `LAYOUTS`, `MODULES`, `TABLES`, `RESULT_CODES` and `RESULT_NAMES`. `open`
 /// and `close` are the brackets of a tuple in the target language.
-fn constants(schema: &Schema, open: char, close: char) -> [String; 5] {
+fn constant_table_entries(schema: &Schema, open: char, close: char) -> [String; 5] {
     let row = |key: String, cells: String| format!("    {key}: {open}{cells}{close},\n");
     let codes = wmall_chain_runtime::result_codes();
 
     [
-        join(&schema.types, "", |(name, layout)| {
-            format!("    {name:?}: {},\n", literal(layout))
+        map_and_join(&schema.types, "", |(name, layout)| {
+            format!("    {name:?}: {},\n", layout_literal(layout))
         }),
-        join(
+        map_and_join(
             &schema.modules,
             "",
             |Module {
@@ -59,25 +64,29 @@ fn constants(schema: &Schema, open: char, close: char) -> [String; 5] {
              }| {
                 row(
                     format!("{name:?}"),
-                    format!("{number}, {}, {}", literal(action), literal(event)),
+                    format!(
+                        "{number}, {}, {}",
+                        layout_literal(action),
+                        layout_literal(event)
+                    ),
                 )
             },
         ),
-        join(&schema.tables, "", |table| {
-            let key = literal(&table.key);
-            let value = literal(&table.value);
+        map_and_join(&schema.tables, "", |table| {
+            let key = layout_literal(&table.key);
+            let value = layout_literal(&table.value);
             row(
                 format!("{:?}", schema.table_name(table)),
                 format!("{}, {:?}, {key}, {value}", table.module, table.name),
             )
         }),
-        join(codes, "", |one| {
+        map_and_join(codes, "", |one| {
             row(
                 one.code.to_string(),
                 format!("{:?}, {}", one.error_code, json!(one.meaning)),
             )
         }),
-        join(codes, "", |one| {
+        map_and_join(codes, "", |one| {
             row(
                 one.code.to_string(),
                 format!("{:?}, {}", one.name, json!(one.hint)),
@@ -87,7 +96,7 @@ fn constants(schema: &Schema, open: char, close: char) -> [String; 5] {
 }
 
 /// Returns the unions of all modules' actions and events.
-fn unions(schema: &Schema) -> [(String, Layout); 2] {
+fn action_and_event_unions(schema: &Schema) -> [(String, Layout); 2] {
     // The first module is the ledger itself, which has no actions.
     let actions = schema
         .modules
@@ -119,12 +128,12 @@ fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
         Layout::Tuple(items) => {
             return format!(
                 "tuple[{}]",
-                join(items, ", ", |item| python_type(item, name, out))
+                map_and_join(items, ", ", |item| python_type(item, name, out))
             );
         }
         Layout::Struct(fields) => {
             let inner = format!("{name}Fields");
-            let fields = join(fields, ", ", |(key, field)| {
+            let fields = map_and_join(fields, ", ", |(key, field)| {
                 format!("{key:?}: {}", python_type(field, &inner, out))
             });
             format!("TypedDict({name:?}, {{{fields}}})")
@@ -135,7 +144,7 @@ fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
             let plain = (!plain.is_empty()).then(|| {
                 format!(
                     "Literal[{}]",
-                    join(plain, ", ", |(key, _)| format!("{key:?}"))
+                    map_and_join(plain, ", ", |(key, _)| format!("{key:?}"))
                 )
             });
             let others = others.into_iter().map(|variant| {
@@ -147,7 +156,7 @@ fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
             });
             format!(
                 "(\n    {}\n)",
-                join(plain.into_iter().chain(others), "\n    | ", |one| one)
+                map_and_join(plain.into_iter().chain(others), "\n    | ", |one| one)
             )
         }
     };
@@ -156,13 +165,15 @@ fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
     name.into()
 }
 
-pub fn python(schema: &Schema) -> String {
-    let mut out = format!("\"\"\"{NOTICE}\"\"\"\n\nfrom typing import Any, Literal, TypedDict\n\n");
-    for (name, layout) in schema.types.iter().chain(&unions(schema)) {
+pub fn generate_python(schema: &Schema) -> String {
+    let mut out = format!(
+        "\"\"\"{GENERATED_FILE_NOTICE}\"\"\"\n\nfrom typing import Any, Literal, TypedDict\n\n"
+    );
+    for (name, layout) in schema.types.iter().chain(&action_and_event_unions(schema)) {
         python_type(layout, name, &mut out);
     }
 
-    let [layouts, modules, tables, codes, hints] = constants(schema, '(', ')');
+    let [layouts, modules, tables, codes, hints] = constant_table_entries(schema, '(', ')');
     out + &format!(
         "\nLAYOUTS: dict[str, list[Any]] = {{\n{layouts}}}\n\n\
          # The number of each module, and the layouts of its actions and events.\n\
@@ -187,35 +198,35 @@ fn typescript_type(layout: &Layout) -> String {
         Layout::Named(name) => name.clone(),
         Layout::Array(item, _) | Layout::List(item) => format!("Array<{}>", typescript_type(item)),
         Layout::Option(item) => format!("{} | null", typescript_type(item)),
-        Layout::Tuple(items) => format!("[{}]", join(items, ", ", typescript_type)),
+        Layout::Tuple(items) => format!("[{}]", map_and_join(items, ", ", typescript_type)),
         Layout::Struct(fields) => {
             format!(
                 "{{ {} }}",
-                join(fields, "; ", |(key, field)| format!(
+                map_and_join(fields, "; ", |(key, field)| format!(
                     "{key}: {}",
                     typescript_type(field)
                 ))
             )
         }
-        Layout::Enum(variants) => join(variants, "", |(key, content)| match content {
+        Layout::Enum(variants) => map_and_join(variants, "", |(key, content)| match content {
             &UNIT => format!("\n  | {key:?}"),
             _ => format!("\n  | {{ {key}: {} }}", typescript_type(content)),
         }),
     }
 }
 
-pub fn typescript(schema: &Schema) -> String {
-    let types = join(
-        schema.types.iter().chain(&unions(schema)),
+pub fn generate_typescript(schema: &Schema) -> String {
+    let types = map_and_join(
+        schema.types.iter().chain(&action_and_event_unions(schema)),
         "",
         |(name, layout)| {
             format!("export type {name} = {};\n", typescript_type(layout)).replace("= \n", "=\n")
         },
     );
-    let names = join(&schema.types, "", |(name, _)| {
+    let names = map_and_join(&schema.types, "", |(name, _)| {
         format!("  {name}: {name};\n")
     });
-    let entries = join(&schema.tables, "", |table| {
+    let entries = map_and_join(&schema.tables, "", |table| {
         format!(
             "  {:?}: [{}, {}];\n",
             schema.table_name(table),
@@ -224,9 +235,9 @@ pub fn typescript(schema: &Schema) -> String {
         )
     });
 
-    let [layouts, modules, tables, codes, hints] = constants(schema, '[', ']');
+    let [layouts, modules, tables, codes, hints] = constant_table_entries(schema, '[', ']');
     format!(
-        "/** {NOTICE} */\n\n{types}\nexport interface Types {{\n{names}}}\n\n\
+        "/** {GENERATED_FILE_NOTICE} */\n\n{types}\nexport interface Types {{\n{names}}}\n\n\
          /** The key and the value of each table. */\nexport interface Tables {{\n{entries}}}\n\n\
          /** The name of a primitive or of a type above, or a constructor. */\n\
          export type Layout =\n  | string\n  | [\"fixed\", number]\n  | [\"array\", Layout, number]\n  \

@@ -27,10 +27,16 @@ fn main() -> io::Result<ExitCode> {
     for (file, text) in [
         (
             "client/python/src/wmall/generated.py",
-            generate::python(&schema),
+            generate::generate_python(&schema),
         ),
-        ("client/js/src/generated.ts", generate::typescript(&schema)),
-        ("tests/sdk/vectors.jsonl", vectors::vectors(&schema)),
+        (
+            "client/js/src/generated.ts",
+            generate::generate_typescript(&schema),
+        ),
+        (
+            "tests/sdk/vectors.jsonl",
+            vectors::generate_test_vectors(&schema),
+        ),
     ] {
         let path = repository.join(file);
         if !is_check {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use syn::{Expr, Fields, GenericArgument, ImplItem, Item, Lit, PathArguments, Type, Visibility};
 
 /// The types that the hand-written code of the SDKs refers to.
-const ROOTS: [&str; 9] = [
+const ROOT_TYPE_NAMES: [&str; 9] = [
     "Transaction",
     "FinalReceipt",
     "KeyProof",
@@ -60,7 +60,7 @@ pub struct Schema {
 
 /// The items of the source files by name. A name can occur in several files.
 #[derive(Default)]
-struct Sources {
+struct SourceIndex {
     types: BTreeMap<String, Vec<(PathBuf, Item)>>,
     constants: BTreeMap<String, Vec<(PathBuf, Expr)>>,
 }
@@ -106,7 +106,7 @@ fn snake_case(name: &str) -> String {
 }
 
 /// Returns the runtime's module that a file belongs to.
-fn module_of(file: &Path) -> Option<String> {
+fn runtime_module_of(file: &Path) -> Option<String> {
     let (_, inner) = file.to_str()?.split_once("runtime/src/")?;
     let module = match Vec::from_iter(inner.split(['/', '.']))[..] {
         ["modules", module @ "mall", ..] | ["modules", _, module, ..] => module,
@@ -134,7 +134,7 @@ fn closest_definition<'a, T>(
     );
     let (name, qualifiers) = words.split_last().unwrap();
     let closeness = |(other, _): &(PathBuf, T)| {
-        let is_named = module_of(other).is_some_and(|module| qualifiers.contains(&module));
+        let is_named = runtime_module_of(other).is_some_and(|module| qualifiers.contains(&module));
         (
             is_named,
             other
@@ -180,7 +180,7 @@ fn type_arguments(path: &syn::Path) -> Vec<&Type> {
         .collect()
 }
 
-impl Sources {
+impl SourceIndex {
     fn add(&mut self, file: &Path, item: &Item) {
         let mut constant = |name: &syn::Ident, value: &Expr| {
             self.constants
@@ -229,7 +229,7 @@ impl Sources {
     }
 
     /// Evaluates a literal, or a constant whose value is a literal.
-    fn literal(&self, value: &Expr, file: &Path) -> String {
+    fn evaluate_literal(&self, value: &Expr, file: &Path) -> String {
         match value {
             Expr::Lit(syn::ExprLit {
                 lit: Lit::Int(number),
@@ -252,7 +252,7 @@ impl Sources {
 
                 let (file, value) =
                     closest_definition(&BTreeMap::from([(name, found)]), &path.path, file).clone();
-                self.literal(&value, &file)
+                self.evaluate_literal(&value, &file)
             }
             _ => panic!("{}: expected a literal or a constant", file.display()),
         }
@@ -262,7 +262,7 @@ impl Sources {
         let mut layouts = Vec::from_iter(
             fields
                 .iter()
-                .map(|field| self.layout(&field.ty, file, schema)),
+                .map(|field| self.layout_of_type(&field.ty, file, schema)),
         );
         match fields {
             Fields::Named(_) => {
@@ -297,7 +297,7 @@ impl Sources {
                     Layout::Enum(found.variants.iter().map(variant).collect()),
                 )
             }
-            Item::Type(alias) => return self.layout(&alias.ty, file, schema),
+            Item::Type(alias) => return self.layout_of_type(&alias.ty, file, schema),
             _ => unreachable!(),
         };
 
@@ -307,7 +307,7 @@ impl Sources {
 
         let name = format!(
             "{}{name}",
-            module_of(file).map_or(String::new(), |module| pascal_case(&module))
+            runtime_module_of(file).map_or(String::new(), |module| pascal_case(&module))
         );
         match schema.types.iter().find(|(known, _)| *known == name) {
             Some((_, known)) => assert_eq!(*known, layout, "two types are named {name}"),
@@ -317,7 +317,7 @@ impl Sources {
         Layout::Named(name)
     }
 
-    fn layout(&self, rust_type: &Type, file: &Path, schema: &mut Schema) -> Layout {
+    fn layout_of_type(&self, rust_type: &Type, file: &Path, schema: &mut Schema) -> Layout {
         let path = match rust_type {
             Type::Tuple(tuple) if tuple.elems.is_empty() => return UNIT,
             Type::Tuple(tuple) => {
@@ -325,13 +325,13 @@ impl Sources {
                     tuple
                         .elems
                         .iter()
-                        .map(|one| self.layout(one, file, schema))
+                        .map(|one| self.layout_of_type(one, file, schema))
                         .collect(),
                 );
             }
             Type::Array(array) => {
-                let length = self.literal(&array.len, file).parse().unwrap();
-                return match self.layout(&array.elem, file, schema) {
+                let length = self.evaluate_literal(&array.len, file).parse().unwrap();
+                return match self.layout_of_type(&array.elem, file, schema) {
                     Layout::Primitive("u8") => Layout::Fixed(length),
                     item => Layout::Array(item.into(), length),
                 };
@@ -344,14 +344,14 @@ impl Sources {
         };
 
         let name = path.segments.last().unwrap().ident.to_string();
-        let mut argument = || self.layout(type_arguments(path)[0], file, schema);
+        let mut argument = || self.layout_of_type(type_arguments(path)[0], file, schema);
         match name.as_str() {
             "String" => Layout::Primitive("string"),
             "AccountId" => Layout::Primitive("account"),
             "TransactionId" => Layout::Primitive("id"),
             "Position" => Layout::Primitive("position"),
             // A hash in nomt-core's trie.
-            "Node" if module_of(file).is_none() => Layout::Fixed(32),
+            "Node" if runtime_module_of(file).is_none() => Layout::Fixed(32),
             "Box" => argument(),
             "Option" => Layout::Option(argument().into()),
             "Vec" => match argument() {
@@ -369,16 +369,22 @@ impl Sources {
     }
 
     /// Reads a runtime module's name, number and layouts from its `impl Module` block.
-    fn module(&self, block: &syn::ItemImpl, file: &Path, schema: &mut Schema) -> Module {
+    fn parse_module_impl(&self, block: &syn::ItemImpl, file: &Path, schema: &mut Schema) -> Module {
         let mut literals = BTreeMap::new();
         let mut layouts = BTreeMap::new();
         for item in &block.items {
             match item {
                 ImplItem::Const(one) if one.ident == "NUMBER" || one.ident == "NAME" => {
-                    literals.insert(one.ident.to_string(), self.literal(&one.expr, file));
+                    literals.insert(
+                        one.ident.to_string(),
+                        self.evaluate_literal(&one.expr, file),
+                    );
                 }
                 ImplItem::Type(one) if one.ident == "Act" || one.ident == "Event" => {
-                    layouts.insert(one.ident.to_string(), self.layout(&one.ty, file, schema));
+                    layouts.insert(
+                        one.ident.to_string(),
+                        self.layout_of_type(&one.ty, file, schema),
+                    );
                 }
                 _ => {}
             }
@@ -393,7 +399,12 @@ impl Sources {
     }
 
     /// Returns the table that a public constant declares.
-    fn table(&self, constant: &syn::ItemConst, file: &Path, schema: &mut Schema) -> Option<Table> {
+    fn parse_table_constant(
+        &self,
+        constant: &syn::ItemConst,
+        file: &Path,
+        schema: &mut Schema,
+    ) -> Option<Table> {
         let (Visibility::Public(_), Type::Path(path), Expr::Call(call)) =
             (&constant.vis, &*constant.ty, &*constant.expr)
         else {
@@ -404,17 +415,17 @@ impl Sources {
         };
 
         Some(Table {
-            module: self.literal(&call.args[0], file).parse().unwrap(),
-            name: self.literal(&call.args[1], file),
-            key: self.layout(key, file, schema),
-            value: self.layout(value, file, schema),
+            module: self.evaluate_literal(&call.args[0], file).parse().unwrap(),
+            name: self.evaluate_literal(&call.args[1], file),
+            key: self.layout_of_type(key, file, schema),
+            value: self.layout_of_type(value, file, schema),
         })
     }
 }
 
 impl Schema {
     pub fn read(repository: &Path) -> Self {
-        let mut sources = Sources::default();
+        let mut sources = SourceIndex::default();
         let mut schema = Self::default();
         let mut items = Vec::new();
         for file in ["rbft", "ledger", "runtime"]
@@ -425,12 +436,12 @@ impl Schema {
             items.extend(parsed.items.into_iter().map(|item| (file.clone(), item)));
         }
 
-        items.sort_by_cached_key(|(file, _)| module_of(file));
+        items.sort_by_cached_key(|(file, _)| runtime_module_of(file));
         items
             .iter()
             .for_each(|(file, item)| sources.add(file, item));
 
-        for name in ROOTS {
+        for name in ROOT_TYPE_NAMES {
             sources.layout_of_definition(
                 &syn::parse_str(name).unwrap(),
                 &repository.join("chain/ledger/src/lib.rs"),
@@ -455,11 +466,11 @@ impl Schema {
                         .as_ref()
                         .is_some_and(|(_, path, _)| path.is_ident("Module")) =>
                 {
-                    let module = sources.module(block, file, &mut schema);
+                    let module = sources.parse_module_impl(block, file, &mut schema);
                     schema.modules.push(module);
                 }
                 Item::Const(constant) => {
-                    let table = sources.table(constant, file, &mut schema);
+                    let table = sources.parse_table_constant(constant, file, &mut schema);
                     schema.tables.extend(table);
                 }
                 _ => {}

@@ -57,7 +57,7 @@ fn encode_sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec
 
 /// Returns encoded samples of a layout: one per variant for an enum, none for the unit type, and
 /// otherwise one.
-fn samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
+fn encoded_samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
     let count = match schema.resolve(layout) {
         &UNIT => 0,
         Layout::Enum(variants) => variants.len(),
@@ -73,7 +73,7 @@ fn samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
 }
 
 /// Returns the vectors as JSON lines. The Rust codecs decode each sample, and so check the layouts.
-pub fn vectors(schema: &Schema) -> String {
+pub fn generate_test_vectors(schema: &Schema) -> String {
     let key = KeyFile::of_seed([1; 32]);
     let sponsor = KeyFile::of_seed([2; 32]);
     let note = payments::Note {
@@ -142,7 +142,7 @@ pub fn vectors(schema: &Schema) -> String {
             json!({ "kind": kind, "module": name, "bytes": Bytes(bytes), "json": value })
         };
 
-        for payload in samples(schema, &module.action) {
+        for payload in encoded_samples(schema, &module.action) {
             lines.push(line(
                 "action",
                 payload.clone(),
@@ -153,7 +153,7 @@ pub fn vectors(schema: &Schema) -> String {
             ));
         }
 
-        for data in samples(schema, &module.event) {
+        for data in encoded_samples(schema, &module.event) {
             let event = Event {
                 module: module.number,
                 topic: String::new(),

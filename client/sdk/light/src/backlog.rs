@@ -3,7 +3,7 @@
 use wmall_chain_base::BacklogView;
 use wmall_proto::health::{Finding, Severity};
 
-const MAX_LAG_MS: u64 = 60_000;
+const MAX_SCHEDULE_LAG_MS: u64 = 60_000;
 
 /// The codes of the health findings about late or failed scheduled actions, undecided disputes and
 /// a degraded EVM bridge. All are warnings.
@@ -18,7 +18,7 @@ pub const BACKLOG_CODES: [&str; 4] = [
 /// currently allowed to pay that money out.
 pub const BACKING_UNREACHABLE: &str = "BACKING_UNREACHABLE";
 
-pub(crate) fn findings(
+pub(crate) fn backlog_findings(
     BacklogView {
         lag_ms,
         failed,
@@ -32,7 +32,7 @@ pub(crate) fn findings(
     // are paired with their codes by position.
     let checks = [
         (
-            (*lag_ms > MAX_LAG_MS)
+            (*lag_ms > MAX_SCHEDULE_LAG_MS)
                 .then(|| format!("scheduled actions run {} s late", lag_ms / 1000)),
             "deadlines and scheduled transfers catch up by themselves; lower the load if the lag grows",
         ),
@@ -90,8 +90,8 @@ mod tests {
     #[test]
     fn each_kind_of_late_work_has_a_finding() {
         let mut view = BacklogView::default();
-        view.lag_ms = MAX_LAG_MS;
-        assert_eq!(findings(&view), []);
+        view.lag_ms = MAX_SCHEDULE_LAG_MS;
+        assert_eq!(backlog_findings(&view), []);
 
         view.lag_ms += 1;
         view.failed.push("block 7: insufficient balance".into());
@@ -99,7 +99,7 @@ mod tests {
         view.evm.push("the bridge is halted".into());
         view.unreachable_backing.push("a gateway".into());
         assert_eq!(
-            Vec::from_iter(findings(&view).iter().map(|found| found.code)),
+            Vec::from_iter(backlog_findings(&view).iter().map(|found| found.code)),
             [&BACKLOG_CODES[..], &[BACKING_UNREACHABLE]].concat()
         );
     }

@@ -22,7 +22,7 @@ use wmall_proto::Address;
 use wmall_proto::address::Host;
 
 use crate::error::{ChainError, failed};
-use crate::pool::{Connection, Pool, PooledConnection};
+use crate::pool::{Connection, ConnectionPool, PooledConnection};
 use crate::rpc::LightApiClient;
 
 /// Timeout for each step of establishing a connection.
@@ -32,7 +32,7 @@ pub const QUICK_CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connect timeout for each IP address that a host name resolves to, except the last.
 const PER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the status call on a pooled connection, which a NAT or a restart may have broken.
-const REUSE_TIMEOUT: Duration = Duration::from_secs(2);
+const POOLED_CONNECTION_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the cached status of a remote validator may be reused.
 const STATUS_TTL: Duration = Duration::from_secs(1);
 /// Maximum size of a response in bytes. Validators send nothing larger.
@@ -45,12 +45,12 @@ pub struct Dialer {
     tls: Option<(TlsConnector, HeaderMap)>,
     /// A header value which proves that the client holds a session key. It is sent with each new
     /// TLS connection.
-    session: OnceLock<HeaderValue>,
+    session_proof: OnceLock<HeaderValue>,
     /// The id of the client's chain.
     chain: Hex,
     /// The directory of the genesis, for error messages.
-    genesis: PathBuf,
-    pool: Pool,
+    genesis_dir: PathBuf,
+    pool: ConnectionPool,
 }
 
 impl Dialer {
@@ -60,14 +60,14 @@ impl Dialer {
         chain: Hex,
         timeout: Duration,
     ) -> Result<Self, ChainError> {
-        let tls = config.access.as_ref().map(load_access).transpose()?;
+        let tls = config.access.as_ref().map(load_tls_and_token).transpose()?;
         Ok(Self {
             timeout,
             tls,
-            session: OnceLock::new(),
+            session_proof: OnceLock::new(),
             chain,
-            genesis: config.genesis.clone(),
-            pool: Pool::default(),
+            genesis_dir: config.genesis.clone(),
+            pool: ConnectionPool::default(),
         })
     }
 
@@ -78,7 +78,7 @@ impl Dialer {
     pub fn set_session(&self, key: &KeyFile) {
         if let Ok(mut proof) = HeaderValue::from_str(&prove_session(key, self.chain)) {
             proof.set_sensitive(true);
-            self.session.get_or_init(|| proof);
+            self.session_proof.get_or_init(|| proof);
         }
     }
 
@@ -86,7 +86,11 @@ impl Dialer {
     pub(crate) fn ensure_same_chain(&self, status: StatusView) -> Result<StatusView, ChainError> {
         match status.chain == self.chain {
             true => Ok(status),
-            false => Err(ChainError::other_chain(&self.genesis, self.chain, &status)),
+            false => Err(ChainError::other_chain(
+                &self.genesis_dir,
+                self.chain,
+                &status,
+            )),
         }
     }
 
@@ -100,7 +104,7 @@ impl Dialer {
         if let Some(PooledConnection { connection, .. }) = self.pool.find_idle(validator) {
             self.pool.remove(&connection);
             if let Ok(checked) = self
-                .check_and_pool(validator, connection, REUSE_TIMEOUT)
+                .check_and_pool(validator, connection, POOLED_CONNECTION_CHECK_TIMEOUT)
                 .await
             {
                 return Ok(checked);
@@ -163,12 +167,12 @@ impl Dialer {
 
     /// Connects to a validator.
     pub async fn dial(&self, validator: &Address) -> Result<WsClient, ChainError> {
-        self.dial_counting(validator, self.timeout + DIAL_TIMEOUT, Arc::default())
+        self.dial_with_byte_counter(validator, self.timeout + DIAL_TIMEOUT, Arc::default())
             .await
     }
 
     /// Opens a connection whose calls time out after `timeout`, and which adds the bytes it reads to `received`.
-    pub(crate) async fn dial_counting(
+    pub(crate) async fn dial_with_byte_counter(
         &self,
         validator: &Address,
         timeout: Duration,
@@ -202,7 +206,7 @@ impl Dialer {
                         .map_err(timed_out)?;
                 let stream = secured.map_err(|e| unreachable(&e))?;
                 let mut headers = headers.clone();
-                if let Some(proof) = self.session.get() {
+                if let Some(proof) = self.session_proof.get() {
                     headers.insert(SESSION_HEADER, proof.clone());
                 }
 
@@ -269,7 +273,7 @@ async fn tls_handshake(
 }
 
 /// Builds the TLS connector and the authorization header from the files that `access` names.
-fn load_access(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
+fn load_tls_and_token(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
     let file_error = |path: &Path, why: &dyn std::fmt::Display| ChainError::Access {
         path: path.display().to_string(),
         why: why.to_string(),

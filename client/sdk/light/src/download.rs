@@ -29,7 +29,7 @@ impl Network {
         let (validator, _) = self.choose_validator(self.nearest().await, |_| 0).await?;
 
         self.dialer
-            .dial_counting(validator, LONG_CALL_TIMEOUT, Arc::default())
+            .dial_with_byte_counter(validator, LONG_CALL_TIMEOUT, Arc::default())
             .await
     }
 
@@ -50,7 +50,7 @@ impl Network {
             .iter()
             .chain(&self.validators[..nearest])
         {
-            if let Some(bytes) = Box::pin(self.download(validator, height)).await {
+            if let Some(bytes) = Box::pin(self.download_block(validator, height)).await {
                 return Ok(decode(&bytes.0)?);
             }
         }
@@ -61,7 +61,7 @@ impl Network {
     /// Downloads a block from all validators concurrently, and returns the verified hash that each of them proves.
     pub async fn proven_hashes(&self, height: u64) -> Vec<(&Address, Digest)> {
         let hashes = self.validators.iter().map(|validator| async move {
-            let found = decode(&self.download(validator, height).await?.0).ok()?;
+            let found = decode(&self.download_block(validator, height).await?.0).ok()?;
             let client = self.dialer.dial(validator).await.ok()?;
             let proven = self
                 .verify_block(&client, found, height, &mut None)
@@ -74,11 +74,11 @@ impl Network {
 
     /// Downloads a block with its proof over a new connection. Returns `None` on an error or a
     /// stall.
-    async fn download(&self, validator: &Address, height: u64) -> Option<Bytes> {
+    async fn download_block(&self, validator: &Address, height: u64) -> Option<Bytes> {
         let received = Arc::<AtomicUsize>::default();
         let client = self
             .dialer
-            .dial_counting(validator, LONG_CALL_TIMEOUT, received.clone())
+            .dial_with_byte_counter(validator, LONG_CALL_TIMEOUT, received.clone())
             .await
             .ok()?;
 

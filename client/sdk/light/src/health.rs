@@ -50,7 +50,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
              under `[chain]` in the client's configuration",
         diagnose: |answers| {
             let first = answers.first()?.1.as_ref().err()?;
-            (!any_responds(answers)).then(|| format!("cannot reach the chain: {first}"))
+            (!any_validator_responds(answers)).then(|| format!("cannot reach the chain: {first}"))
         },
     },
     ChainPromise {
@@ -59,7 +59,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "A quorum of validators is producing blocks",
         advice: "start the validators that are down; if too many were wiped or restored from a backup, resume \
              the chain: see docs/runbook.md",
-        diagnose: explain_stop,
+        diagnose: explain_chain_stop,
     },
     ChainPromise {
         code: "CHAIN_AT_RISK",
@@ -68,13 +68,13 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "start the validators that are down, and restart no others until they are back; `wmall chain \
              status` lists them",
         diagnose: |answers| {
-            let Voters {
+            let VoterCounts {
                 count,
                 size,
                 quorum,
-            } = voters(answers)?;
+            } = estimate_voters(answers)?;
             (count == quorum).then(|| {
-                let stranded = list_matching("; cut off or far behind", answers, |s| is_stranded(answers, s))
+                let stranded = list_matching_validators("; cut off or far behind", answers, |s| is_cut_off_or_far_behind(answers, s))
                     .unwrap_or_default();
                 format!(
                     "only {count} of {size} validators are voting; losing one more stops the chain{stranded}"
@@ -106,7 +106,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "stop the validator, keep its data directory for investigation, and start it with a new one: \
              see docs/guides/recover.md",
         diagnose: |answers| {
-            list_matching("state differs from the quorum's", answers, |s| {
+            list_matching_validators("state differs from the quorum's", answers, |s| {
                 s.state == "diverged"
             })
         },
@@ -133,7 +133,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "check that the store accepts writes, and that the validators' certificates are valid and have \
              write access",
         diagnose: |answers| {
-            list_matching("cannot write to the archive", answers, |s| {
+            list_matching_validators("cannot write to the archive", answers, |s| {
                 s.archive_error.is_some()
             })
         },
@@ -145,7 +145,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "synchronise the clock with NTP and restart the validator; if all validators but the primary \
              are listed, fix the primary's clock",
         diagnose: |answers| {
-            list_matching(
+            list_matching_validators(
                 "clock differs from the primary's by more than 2.5 s",
                 answers,
                 StatusView::is_clock_off,
@@ -228,7 +228,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
                 .filter(|s| s.is_chain_time_ahead())
                 .max_by_key(|s| s.chain_time_ahead_ms)?;
             let ahead = show_ms(most.chain_time_ahead_ms / 1000 * 1000);
-            list_matching(
+            list_matching_validators(
                 &format!("chain time is up to {ahead} ahead of the clock"),
                 answers,
                 StatusView::is_chain_time_ahead,
@@ -259,7 +259,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         promise: "Only listed followers can read the chain",
         advice: "list the followers' keys in `[followers] allow` of each validator, or set `allow = []`",
         diagnose: |answers| {
-            list_matching(
+            list_matching_validators(
                 "any peer that has the genesis can connect and read the chain",
                 answers,
                 |s| s.followers_open,
@@ -389,12 +389,12 @@ pub fn halt_of(answers: &StatusReports) -> Option<String> {
     chain_halt(&chain_health(answers)).map(|finding| finding.what.clone())
 }
 
-fn explain_stop(answers: &StatusReports) -> Option<String> {
-    let Voters {
+fn explain_chain_stop(answers: &StatusReports) -> Option<String> {
+    let VoterCounts {
         count,
         size,
         quorum,
-    } = voters(answers)?;
+    } = estimate_voters(answers)?;
 
     if count < quorum && received_statuses(answers).all(|status| status.seat.is_none()) {
         return Some(format!(
@@ -405,11 +405,11 @@ fn explain_stop(answers: &StatusReports) -> Option<String> {
 
     if count < quorum {
         let causes = [
-            list_matching("; stopped by a fork", answers, |s| s.fork.is_some()),
-            list_matching("; cut off or far behind", answers, |s| {
-                is_stranded(answers, s)
+            list_matching_validators("; stopped by a fork", answers, |s| s.fork.is_some()),
+            list_matching_validators("; cut off or far behind", answers, |s| {
+                is_cut_off_or_far_behind(answers, s)
             }),
-            list_matching("; vote log lost", answers, |s| s.rejoin.is_some()),
+            list_matching_validators("; vote log lost", answers, |s| s.rejoin.is_some()),
             group_by_reason(answers, |s| {
                 Some(format!(
                     "catching up to block {}, which the archive has certified",
@@ -440,7 +440,7 @@ fn explain_stop(answers: &StatusReports) -> Option<String> {
 }
 
 /// Returns whether any validator responds, even if it runs another chain.
-fn any_responds(answers: &StatusReports) -> bool {
+fn any_validator_responds(answers: &StatusReports) -> bool {
     answers.iter().any(|(_, answer)| {
         answer
             .as_ref()
@@ -475,7 +475,7 @@ pub(crate) fn received_statuses(answers: &StatusReports) -> impl Iterator<Item =
 }
 
 /// The number of voting validators, the size of the validator set, and the quorum size.
-pub(crate) struct Voters {
+pub(crate) struct VoterCounts {
     pub(crate) count: u64,
     pub(crate) size: u64,
     pub(crate) quorum: u64,
@@ -483,13 +483,13 @@ pub(crate) struct Voters {
 
 /// Returns whether a running validator cannot take part in consensus while others can. Either it is
 /// connected to too few validators for a quorum, or it is far behind them.
-pub(crate) fn is_stranded(answers: &StatusReports, status: &StatusView) -> bool {
-    const LAG_BLOCKS: u64 = 40;
-    const LAG_MS: u64 = 30_000;
+pub(crate) fn is_cut_off_or_far_behind(answers: &StatusReports, status: &StatusView) -> bool {
+    const MAX_LAG_BLOCKS: u64 = 40;
+    const MAX_LAG_MS: u64 = 30_000;
 
     let is_ahead = |other: &StatusView| {
-        other.final_height.saturating_sub(status.height) > LAG_BLOCKS
-            && other.block_time_ms.saturating_sub(status.block_time_ms) > LAG_MS
+        other.final_height.saturating_sub(status.height) > MAX_LAG_BLOCKS
+            && other.block_time_ms.saturating_sub(status.block_time_ms) > MAX_LAG_MS
     };
     let others =
         || received_statuses(answers).filter(|other| other.seat.is_some() && !other.is_cut_off());
@@ -503,7 +503,7 @@ pub(crate) fn is_stranded(answers: &StatusReports, status: &StatusView) -> bool 
 /// Estimates how many validators are voting. Starts from the highest number of connected validators
 /// that any node of the newest epoch reports, and discounts those known to abstain, to be cut off
 /// or to be far behind. Returns `None` if no validator responds.
-pub(crate) fn voters(answers: &StatusReports) -> Option<Voters> {
+pub(crate) fn estimate_voters(answers: &StatusReports) -> Option<VoterCounts> {
     let newest =
         received_statuses(answers).max_by_key(|status| (status.epoch, status.connected))?;
     let count = newest
@@ -512,11 +512,12 @@ pub(crate) fn voters(answers: &StatusReports) -> Option<Voters> {
 
     // `newest.connected` may or may not include the validators that are cut off or far behind. To
     // avoid discounting them twice, subtract them from the size of the set, and use that as a cap.
-    let unfit = received_statuses(answers)
-        .filter(|s| s.abstains() || s.epoch == newest.epoch && is_stranded(answers, s));
+    let unfit = received_statuses(answers).filter(|s| {
+        s.abstains() || s.epoch == newest.epoch && is_cut_off_or_far_behind(answers, s)
+    });
     let count = count.min(newest.validators.saturating_sub(unfit.count() as u64));
 
-    Some(Voters {
+    Some(VoterCounts {
         count,
         size: newest.validators,
         quorum: newest.quorum(),
@@ -525,7 +526,7 @@ pub(crate) fn voters(answers: &StatusReports) -> Option<Voters> {
 
 /// Returns `what` followed by the names of the matching validators, or `None` if no validator
 /// matches.
-fn list_matching(
+fn list_matching_validators(
     what: &str,
     answers: &StatusReports,
     predicate: impl Fn(&StatusView) -> bool,

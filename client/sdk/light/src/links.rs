@@ -26,7 +26,7 @@ impl ChainLinks {
     }
 
     /// Returns a validator's name, with its key if the name is unknown or ambiguous.
-    fn name(&self, key: Hex) -> String {
+    fn display_name(&self, key: Hex) -> String {
         let name = self
             .report_of(key)
             .map_or("validator", |(status, _)| &status.name);
@@ -44,7 +44,10 @@ impl ChainLinks {
 
     /// Builds a network from the links that `keep` selects. A site is critical if no quorum remains
     /// without it.
-    fn network(&self, keep: impl Fn(&StatusView, &LinkView) -> bool) -> NetworkStatus {
+    fn network_status_with_links(
+        &self,
+        keep: impl Fn(&StatusView, &LinkView) -> bool,
+    ) -> NetworkStatus {
         let all = self
             .0
             .iter()
@@ -52,8 +55,8 @@ impl ChainLinks {
         let links = all
             .filter(|(status, link)| keep(status, link))
             .map(|(status, link)| Link {
-                from: self.name(status.key),
-                to: self.name(link.key),
+                from: self.display_name(status.key),
+                to: self.display_name(link.key),
                 path: link.path,
             });
 
@@ -69,7 +72,7 @@ impl ChainLinks {
     /// time to connect.
     pub fn status(&self) -> NetworkStatus {
         let is_settled = |link: &LinkView| link.age_ms >= CONNECT_GRACE_MS;
-        self.network(|from, link| {
+        self.network_status_with_links(|from, link| {
             let mut reverse = self
                 .report_of(link.key)
                 .into_iter()
@@ -103,7 +106,7 @@ impl ChainLinks {
                 .chain(self.0.iter().map(|(status, _)| status.key)),
         );
 
-        let network = self.network(|_, link| running.contains(&link.key));
+        let network = self.network_status_with_links(|_, link| running.contains(&link.key));
         let broken = network.describe_broken()?;
 
         let has_quorum_without = |names: &[&str]| {
@@ -116,7 +119,7 @@ impl ChainLinks {
             });
             !network
                 .core(
-                    BTreeSet::from_iter(voters.map(|key| self.name(*key))),
+                    BTreeSet::from_iter(voters.map(|key| self.display_name(*key))),
                     quorum,
                 )
                 .is_empty()

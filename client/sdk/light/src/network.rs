@@ -21,12 +21,12 @@ use crate::pool::Connection;
 use crate::rpc::LightApiClient;
 
 /// How long the first validator may take to respond before the others are dialled as well.
-const HEAD_START: Duration = Duration::from_millis(20);
+const FIRST_VALIDATOR_HEAD_START: Duration = Duration::from_millis(20);
 /// How long an account's home validator may take to respond before the others are dialled as well.
 /// It is long enough to connect over the highest-latency link that is supported.
-const HOME_HEAD_START: Duration = Duration::from_millis(1500);
+const HOME_VALIDATOR_HEAD_START: Duration = Duration::from_millis(1500);
 /// How long the choice of the nearest validator is cached.
-const NEAREST_TTL: Duration = Duration::from_secs(30);
+const NEAREST_VALIDATOR_CACHE_TTL: Duration = Duration::from_secs(30);
 
 /// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
 /// epoch.
@@ -92,11 +92,14 @@ impl Network {
             .unwrap_or_else(PoisonError::into_inner)
             .get(&home)
             .copied();
-        if let Some((index, _)) = known.filter(|(_, at)| at.elapsed() < NEAREST_TTL) {
+        if let Some((index, _)) = known.filter(|(_, at)| at.elapsed() < NEAREST_VALIDATOR_CACHE_TTL)
+        {
             return index;
         }
 
-        let (first, head_start) = home.map_or((0, HEAD_START), |home| (home, HOME_HEAD_START));
+        let (first, head_start) = home.map_or((0, FIRST_VALIDATOR_HEAD_START), |home| {
+            (home, HOME_VALIDATOR_HEAD_START)
+        });
         if self.validators.len() < 2 || self.validators.get(first).is_none_or(Address::is_loopback)
         {
             return first;
@@ -170,7 +173,7 @@ impl Network {
             .into_iter()
             .filter_map(|(_, answer)| answer.ok());
         all.max_by_key(|(height, _)| *height)
-            .map(|(_, backlog)| crate::backlog::findings(&backlog))
+            .map(|(_, backlog)| crate::backlog::backlog_findings(&backlog))
             .unwrap_or_default()
     }
 

@@ -8,8 +8,8 @@ use wmall_chain_base::StatusView;
 use wmall_proto::Address;
 
 /// Maximum number of connections that are kept for each validator.
-const MAX_PER_VALIDATOR: usize = 4;
-const MAX_IDLE: Duration = Duration::from_secs(120);
+const MAX_CONNECTIONS_PER_VALIDATOR: usize = 4;
+const MAX_IDLE_TIME: Duration = Duration::from_secs(120);
 
 /// A connection to a validator. It has one user at a time, and returns to its pool when it is dropped.
 pub type Connection = Arc<WsClient>;
@@ -24,9 +24,9 @@ pub(crate) struct PooledConnection {
 }
 
 #[derive(Default)]
-pub(crate) struct Pool(Mutex<Vec<PooledConnection>>);
+pub(crate) struct ConnectionPool(Mutex<Vec<PooledConnection>>);
 
-impl Pool {
+impl ConnectionPool {
     fn lock(&self) -> MutexGuard<'_, Vec<PooledConnection>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -34,7 +34,7 @@ impl Pool {
     /// Returns the most recently checked connection to `validator` that is not in use.
     pub(crate) fn find_idle(&self, validator: &Address) -> Option<PooledConnection> {
         let mut all = self.lock();
-        all.retain(|one| one.connection.is_connected() && one.checked_at.elapsed() < MAX_IDLE);
+        all.retain(|one| one.connection.is_connected() && one.checked_at.elapsed() < MAX_IDLE_TIME);
         all.iter()
             .rfind(|one| one.validator == *validator && Arc::strong_count(&one.connection) == 1)
             .cloned()
@@ -46,7 +46,7 @@ impl Pool {
             .iter()
             .filter(|one| one.validator == new.validator)
             .count()
-            < MAX_PER_VALIDATOR
+            < MAX_CONNECTIONS_PER_VALIDATOR
         {
             all.push(new);
         }

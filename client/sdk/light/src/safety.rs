@@ -3,19 +3,23 @@
 use wmall_chain_base::{Hex, SeatView, StatusView};
 use wmall_rbft::{PublicKey, Quorum};
 
-use crate::health::{StatusReports, Voters, is_stranded, received_statuses, voters};
+use crate::health::{
+    StatusReports, VoterCounts, estimate_voters, is_cut_off_or_far_behind, received_statuses,
+};
 
 /// Explains why stopping the named validators would halt the chain. Returns `None` if a quorum would remain,
 /// or if no validator responds.
 pub fn harm_of_stop(answers: &StatusReports, names: &[&str]) -> Option<String> {
-    let Voters {
+    let VoterCounts {
         count,
         size,
         quorum,
-    } = voters(answers)?;
+    } = estimate_voters(answers)?;
     let seated = || {
         received_statuses(answers).filter(|status| {
-            status.seat.is_some() && !status.abstains() && !is_stranded(answers, status)
+            status.seat.is_some()
+                && !status.abstains()
+                && !is_cut_off_or_far_behind(answers, status)
         })
     };
     let is_named = |status: &StatusView| names.contains(&status.name.as_str());

@@ -31,7 +31,7 @@ impl Witnesses<'_> {
     }
 
     /// Returns the number of witnesses in the newest verified epoch, and F + 1 for that epoch.
-    fn tally(&self) -> (usize, usize) {
+    fn count_and_threshold(&self) -> (usize, usize) {
         let epochs = self.network.epochs();
         let size = epochs
             .validator_count()
@@ -46,13 +46,13 @@ impl Witnesses<'_> {
 
     /// Returns whether there are F + 1 witnesses, so that at least one of them is correct.
     pub fn suffice(&self) -> bool {
-        let (count, needed) = self.tally();
+        let (count, needed) = self.count_and_threshold();
         count >= needed
     }
 
     /// Returns `negative` if enough validators agree, and an "unconfirmed" error that quotes it otherwise.
     pub fn confirm(&self, negative: ChainError) -> ChainError {
-        let (count, needed) = self.tally();
+        let (count, needed) = self.count_and_threshold();
         if count >= needed {
             negative
         } else {
@@ -131,7 +131,7 @@ impl Network {
         let best = groups
             .iter()
             .map(|(_, witnesses)| witnesses)
-            .max_by_key(|witnesses| witnesses.tally());
+            .max_by_key(|witnesses| witnesses.count_and_threshold());
         Err(best.map_or(error, |witnesses| {
             witnesses.confirm(ChainError::NotFound(what.into()))
         }))

@@ -19,15 +19,15 @@ use wmall_proto::{BucketName, ChunkId, FileId, NodeName, PoolId, RpcError};
 use wmall_transport::Target;
 
 use crate::error::ClientError;
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 /// Timeout for a node to return its diagnostic report or change a setting.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
-    pub(crate) async fn administer(&self, command: UserCommand) -> Result<(), ClientError> {
+    pub(crate) async fn run_admin_command(&self, command: UserCommand) -> Result<(), ClientError> {
         self.inner
-            .command(|request| MetadataRequest::Administer { request, command })
+            .send_command(|request| MetadataRequest::Administer { request, command })
             .await?;
         Ok(())
     }
@@ -44,7 +44,7 @@ impl Client {
         let command = UserCommand::Operate(operation);
         match self
             .inner
-            .command(|request| MetadataRequest::Administer { request, command })
+            .send_command(|request| MetadataRequest::Administer { request, command })
             .await?
         {
             Response::Job(number) => Ok(Some(number)),
@@ -75,7 +75,7 @@ impl Client {
                 jobs.sort_by_key(|view| std::cmp::Reverse(view.job.number));
                 Ok(jobs)
             }
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -87,7 +87,7 @@ impl Client {
     pub async fn holdings(&self) -> Result<wmall_proto::holdings::Holdings, ClientError> {
         match self.inner.read(Query::Holdings).await? {
             QueryReply::Holdings(holdings) => Ok(holdings),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -116,7 +116,7 @@ impl Client {
     pub async fn layout(&self) -> Result<LayoutView, ClientError> {
         match self.inner.read(Query::Layout).await? {
             QueryReply::Layout(view) => Ok(view),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -128,7 +128,7 @@ impl Client {
     pub async fn plan_capacity(&self, plan: CapacityPlan) -> Result<PlannedCapacity, ClientError> {
         match self.inner.read(Query::CapacityPlan(plan)).await? {
             QueryReply::CapacityPlan(planned) => Ok(planned),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -139,7 +139,7 @@ impl Client {
         is_wanted: impl Fn(&str) -> bool,
     ) -> Vec<(String, Result<ProcessReport, RpcError>)> {
         // If the refresh fails, use the cached cluster map.
-        let _ = self.inner.refresh().await;
+        let _ = self.inner.refresh_map().await;
         let topology = self.topology();
         // If the client has never fetched the list of metadata nodes, this returns those in its
         // configuration.
@@ -161,7 +161,7 @@ impl Client {
                     .await;
                 let report = match answer {
                     Ok(Response::Report(report)) => Ok(*report),
-                    Ok(_) => Err(unexpected()),
+                    Ok(_) => Err(unexpected_response()),
                     Err(error) => Err(error),
                 };
                 (target.node.to_string(), report)
@@ -209,7 +209,7 @@ impl Client {
             .await?
         {
             Response::Done => Ok(()),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -221,7 +221,7 @@ impl Client {
     pub async fn stop_view(&self, nodes: Vec<NodeName>) -> Result<StopView, ClientError> {
         match self.inner.read(Query::Stop(nodes)).await? {
             QueryReply::Stop(view) => Ok(view),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -233,7 +233,7 @@ impl Client {
     pub async fn grades(&self, of: GradesOf) -> Result<GradesView, ClientError> {
         match self.inner.read(Query::Grades(of)).await? {
             QueryReply::Grades(view) => Ok(view),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -255,7 +255,7 @@ impl Client {
             {
                 QueryReply::Groups(page) if page.is_empty() => return Ok(all),
                 QueryReply::Groups(page) => all.extend(page),
-                _ => return Err(unexpected().into()),
+                _ => return Err(unexpected_response().into()),
             }
         }
     }
@@ -319,7 +319,7 @@ impl Client {
             }
         }
 
-        all.ok_or_else(|| unexpected().into())
+        all.ok_or_else(|| unexpected_response().into())
     }
 
     /// Returns up to `limit` (at most 1,000) events, starting at number `first`, and whether more follow.
@@ -329,7 +329,7 @@ impl Client {
     /// Only the [common errors](Client#errors).
     pub async fn events(&self, first: u64, limit: u32) -> Result<(Vec<Event>, bool), ClientError> {
         let reply = match self
-            .read_if_known(Query::AllEvents { first, limit })
+            .read_if_query_known(Query::AllEvents { first, limit })
             .await?
         {
             Some(reply) => reply,
@@ -337,7 +337,7 @@ impl Client {
         };
         match reply {
             QueryReply::Events { events, more } => Ok((events, more)),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -349,7 +349,7 @@ impl Client {
     pub async fn drain_view(&self, place: NodeOrDisk) -> Result<DrainView, ClientError> {
         match self.inner.read(Query::Drain(place)).await? {
             QueryReply::Drain(view) => Ok(view),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -359,7 +359,8 @@ impl Client {
     ///
     /// `Unsafe` if some chunks are unreadable, unless `force` is set.
     pub async fn allow_deletion(&self, force: bool) -> Result<(), ClientError> {
-        self.administer(UserCommand::AllowDeletion { force }).await
+        self.run_admin_command(UserCommand::AllowDeletion { force })
+            .await
     }
 
     /// Returns whether access keys and public buckets are on hold after a restore. Requires feature level 7.
@@ -377,7 +378,7 @@ impl Client {
     ///
     /// `Unsupported` below feature level 7.
     pub async fn allow_access(&self) -> Result<(), ClientError> {
-        self.administer(UserCommand::AllowAccess).await
+        self.run_admin_command(UserCommand::AllowAccess).await
     }
 
     /// Returns the location and state of a chunk's pieces in every pool that stores the chunk.
@@ -388,7 +389,7 @@ impl Client {
     pub async fn chunk(&self, id: ChunkId) -> Result<Vec<ChunkView>, ClientError> {
         match self.inner.read(Query::Chunk(id)).await? {
             QueryReply::Chunk(views) => Ok(views),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -398,9 +399,9 @@ impl Client {
     ///
     /// Only the [common errors](Client#errors).
     pub async fn status(&self) -> Result<ClusterStatus, ClientError> {
-        match self.inner.ask(MetadataRequest::Status).await? {
+        match self.inner.call_leader(MetadataRequest::Status).await? {
             Response::Status(status) => Ok(*status),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 }

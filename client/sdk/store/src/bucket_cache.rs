@@ -10,7 +10,7 @@ use wmall_proto::{BucketName, ErrorCode, PoolId, RpcError};
 
 use crate::seal::{BindingSubject, SealKeys, content_size};
 
-const MAX_BUCKETS: usize = 4096;
+const MAX_CACHED_BUCKETS: usize = 4096;
 /// Maximum age of a cache entry. This bounds how long a client keeps using a key after its
 /// rotation.
 const MAX_AGE: Duration = Duration::from_secs(2);
@@ -31,20 +31,20 @@ impl BucketStorage {
     }
 
     /// Converts a stored size to the plaintext size if the bucket is sealed.
-    pub(crate) fn correct_size(&self, size: &mut u64) {
+    pub(crate) fn convert_to_plaintext_size(&self, size: &mut u64) {
         if self.sealed.is_some() {
             *size = content_size(*size).unwrap_or(*size);
         }
     }
 
-    pub(crate) fn correct_entry(&self, entry: &mut ListEntry) {
+    pub(crate) fn convert_entry_size(&self, entry: &mut ListEntry) {
         if let ListEntry::Object(object) = entry {
-            self.correct_size(&mut object.record.size);
+            self.convert_to_plaintext_size(&mut object.record.size);
         }
     }
 
     /// Encrypts attributes if the bucket is sealed.
-    pub(crate) fn seal(&self, attributes: Attributes) -> Result<Attributes, RpcError> {
+    pub(crate) fn seal_attributes(&self, attributes: Attributes) -> Result<Attributes, RpcError> {
         let Some(keys) = self.keys()? else {
             return Ok(attributes);
         };
@@ -52,7 +52,7 @@ impl BucketStorage {
     }
 
     /// Decrypts attributes if the bucket is sealed.
-    pub(crate) fn open(
+    pub(crate) fn open_attributes(
         &self,
         attributes: Attributes,
         subject: Option<BindingSubject<'_>>,
@@ -65,7 +65,7 @@ impl BucketStorage {
 
     pub(crate) fn open_etag(&self, etag: String) -> Option<String> {
         Some(
-            self.open(
+            self.open_attributes(
                 Attributes {
                     etag,
                     headers: Vec::new(),
@@ -85,7 +85,7 @@ impl BucketStorage {
         };
         matches!(self.sealed, Some(Ok(_)))
             && self
-                .open(attributes(), None)
+                .open_attributes(attributes(), None)
                 .is_err_and(|error| error.code == ErrorCode::Denied)
     }
 }
@@ -93,7 +93,7 @@ impl BucketStorage {
 struct CacheEntry {
     storage: BucketStorage,
     /// When the lookup began.
-    since: Instant,
+    looked_up_at: Instant,
     is_refreshing: bool,
 }
 
@@ -110,8 +110,8 @@ impl BucketCache {
         let mut entries = self.entries();
         let entry = entries
             .get_mut(name)
-            .filter(|entry| entry.since.elapsed() < MAX_AGE)?;
-        let should_refresh = entry.since.elapsed() >= REFRESH_AGE
+            .filter(|entry| entry.looked_up_at.elapsed() < MAX_AGE)?;
+        let should_refresh = entry.looked_up_at.elapsed() >= REFRESH_AGE
             && !std::mem::replace(&mut entry.is_refreshing, true);
         Some((entry.storage.clone(), should_refresh))
     }
@@ -127,16 +127,19 @@ impl BucketCache {
     /// cached.
     pub(crate) fn add(&self, name: &BucketName, place: BucketStorage, since: Instant) {
         let mut entries = self.entries();
-        if entries.len() >= MAX_BUCKETS {
+        if entries.len() >= MAX_CACHED_BUCKETS {
             entries.clear();
         }
 
-        if entries.get(name).is_none_or(|known| known.since <= since) {
+        if entries
+            .get(name)
+            .is_none_or(|known| known.looked_up_at <= since)
+        {
             entries.insert(
                 name.clone(),
                 CacheEntry {
                     storage: place,
-                    since,
+                    looked_up_at: since,
                     is_refreshing: false,
                 },
             );

@@ -15,7 +15,7 @@ use wmall_tasks::SpawnBoxed;
 use crate::error::ClientError;
 use crate::get::Source;
 use crate::grants::ChunkOrigin;
-use crate::store::{Client, ClientInner, unexpected};
+use crate::store::{Client, ClientInner, unexpected_response};
 use crate::verify::all_chunks;
 
 /// Number of chunks checked concurrently.
@@ -57,7 +57,7 @@ impl Client {
         let mut damaged = BTreeSet::new();
         let mut is_readable = true;
         for (chunk, length) in suspects {
-            let lost_in = self.pools_that_lost(&pools, chunk, length).await?;
+            let lost_in = self.pools_missing_chunk(&pools, chunk, length).await?;
             is_readable &= lost_in.len() < pools.len();
             damaged.extend(lost_in);
             if !is_readable {
@@ -74,14 +74,14 @@ impl Client {
     }
 
     /// Returns the pools among `pools` that have lost `chunk`.
-    async fn pools_that_lost(
+    async fn pools_missing_chunk(
         &self,
         pools: &[PoolId],
         chunk: (ChunkId, ChunkOrigin),
         length: u32,
     ) -> Result<Vec<PoolId>, ClientError> {
         let QueryReply::Chunk(mut views) = self.inner.read(Query::Chunk(chunk.0)).await? else {
-            return Err(unexpected().into());
+            return Err(unexpected_response().into());
         };
         views.retain(|view| view.grade == Grade::Lost && pools.contains(&view.pool));
 
@@ -91,7 +91,7 @@ impl Client {
             // graded as lost until the repair of its whole placement group is complete.
             match self
                 .inner
-                .check_chunk(view.pool, chunk, length, Ack::Quorum)
+                .check_chunk_durability(view.pool, chunk, length, Ack::Quorum)
                 .await
             {
                 Err(error) if error.code == ErrorCode::TooFewReceipts => lost_in.push(view.pool),
@@ -126,7 +126,9 @@ impl Client {
                 let store = self.inner.clone();
                 let is_sampled = sampled.contains(&number);
                 running.spawn_boxed(async move {
-                    store.check_chunk(pool, chunk, length, ack).await?;
+                    store
+                        .check_chunk_durability(pool, chunk, length, ack)
+                        .await?;
                     if is_sampled {
                         store.fetch_chunk(pool, chunk, length).await?;
                     }
@@ -143,7 +145,7 @@ impl Client {
 }
 
 impl ClientInner {
-    async fn check_chunk(
+    async fn check_chunk_durability(
         self: &Arc<Self>,
         pool: PoolId,
         chunk: (ChunkId, ChunkOrigin),
@@ -170,7 +172,7 @@ impl ClientInner {
     ) -> Result<(), RpcError> {
         // Get the read grant first, so that a missing grant is not reported as a failure of the
         // disks.
-        self.pass(origin).await?;
+        self.read_pass_for(origin).await?;
 
         let topology = self.map.topology();
         let unknown = || {

@@ -12,13 +12,13 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 /// Number of single calls that may be in flight before further calls are combined.
-const MAX_SINGLES: usize = 3;
+const MAX_UNBATCHED_CALLS: usize = 3;
 /// Longest time that a call waits in the queue, so that a stuck call does not hold up others.
 const MAX_WAIT: Duration = Duration::from_millis(30);
 
 /// Sends a batch and replies to its callers. A caller that gets no reply makes a single call instead.
 pub(crate) type BatchSender<I, O> =
-    Box<dyn FnOnce(Vec<(I, Caller<O>)>) -> BoxFuture<'static, ()> + Send>;
+    Box<dyn FnOnce(Vec<(I, WaitingCaller<O>)>) -> BoxFuture<'static, ()> + Send>;
 
 /// What a caller has to do after [`Combiner::join`].
 pub(crate) enum JoinOutcome<O> {
@@ -32,9 +32,9 @@ pub(crate) enum JoinOutcome<O> {
 }
 
 /// A call that waits for its result from a batch.
-pub(crate) struct Caller<O>(oneshot::Sender<JoinOutcome<O>>);
+pub(crate) struct WaitingCaller<O>(oneshot::Sender<JoinOutcome<O>>);
 
-impl<O> Caller<O> {
+impl<O> WaitingCaller<O> {
     pub(crate) fn reply(self, result: O) {
         let _ = self.0.send(JoinOutcome::Done(result));
     }
@@ -51,7 +51,7 @@ pub(crate) struct Combiner<I, O> {
 struct CombinerState<I, O> {
     /// Number of calls in flight, singly or in batches.
     in_flight: usize,
-    queue: Vec<(I, Caller<O>)>,
+    queue: Vec<(I, WaitingCaller<O>)>,
     /// Set while the queue is not empty.
     sender: Option<BatchSender<I, O>>,
     bytes: usize,
@@ -63,7 +63,7 @@ struct CombinerState<I, O> {
 }
 
 impl<I, O> CombinerState<I, O> {
-    fn expected(&self) -> usize {
+    fn expected_call_count(&self) -> usize {
         if Instant::now() < self.expected.1 {
             self.expected.0
         } else {
@@ -73,13 +73,13 @@ impl<I, O> CombinerState<I, O> {
 }
 
 /// Marks a number of calls as in flight, until it is dropped.
-struct InFlight<I: Send + 'static, O: Send + 'static>(Arc<Combiner<I, O>>, usize);
+struct InFlightGuard<I: Send + 'static, O: Send + 'static>(Arc<Combiner<I, O>>, usize);
 
-impl<I: Send + 'static, O: Send + 'static> Drop for InFlight<I, O> {
+impl<I: Send + 'static, O: Send + 'static> Drop for InFlightGuard<I, O> {
     fn drop(&mut self) {
         let mut state = self.0.state();
         state.in_flight -= self.1;
-        if state.expected() == 0 {
+        if state.expected_call_count() == 0 {
             self.0.flush(state);
         } else if !state.queue.is_empty() {
             self.0.flush_at(state.flushes, state.expected.1);
@@ -111,12 +111,12 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
 
     /// Tells the queue that about `calls` more calls will arrive within the duration `within`, so
     /// that it waits for them. One large batch costs much less than several small ones. Has no
-    /// effect if at most `MAX_SINGLES` calls are expected in total.
+    /// effect if at most `MAX_UNBATCHED_CALLS` calls are expected in total.
     pub(crate) fn expect(&self, calls: usize, within: Duration) {
         let mut state = self.state();
-        if calls + state.expected() > MAX_SINGLES {
+        if calls + state.expected_call_count() > MAX_UNBATCHED_CALLS {
             state.expected = (
-                calls + state.expected(),
+                calls + state.expected_call_count(),
                 Instant::now() + within.min(MAX_WAIT),
             );
         }
@@ -137,14 +137,15 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
             state = self.state();
         }
 
-        state.expected.0 = state.expected().saturating_sub(1);
-        if state.queue.is_empty() && state.in_flight < MAX_SINGLES && state.expected.0 == 0 {
-            self.run_alone(state, Caller(caller));
+        state.expected.0 = state.expected_call_count().saturating_sub(1);
+        if state.queue.is_empty() && state.in_flight < MAX_UNBATCHED_CALLS && state.expected.0 == 0
+        {
+            self.run_alone(state, WaitingCaller(caller));
         } else {
             state.sender.get_or_insert_with(sender);
-            state.queue.push((item, Caller(caller)));
+            state.queue.push((item, WaitingCaller(caller)));
             state.bytes += bytes;
-            self.schedule(state);
+            self.schedule_flush(state);
         }
 
         async {
@@ -158,12 +159,16 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         self: &Arc<Self>,
         mut state: MutexGuard<'_, CombinerState<I, O>>,
         calls: usize,
-    ) -> InFlight<I, O> {
+    ) -> InFlightGuard<I, O> {
         state.in_flight += calls;
-        InFlight(self.clone(), calls)
+        InFlightGuard(self.clone(), calls)
     }
 
-    fn run_alone(self: &Arc<Self>, state: MutexGuard<'_, CombinerState<I, O>>, caller: Caller<O>) {
+    fn run_alone(
+        self: &Arc<Self>,
+        state: MutexGuard<'_, CombinerState<I, O>>,
+        caller: WaitingCaller<O>,
+    ) {
         let _ = caller.0.send(JoinOutcome::Single {
             _in_flight: Some(Box::new(self.mark_in_flight(state, 1))),
         });
@@ -171,7 +176,7 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
 
     /// Flushes the queue if it is full, or if no calls are in flight or expected. Otherwise the first queued call
     /// starts a timer.
-    fn schedule(self: &Arc<Self>, state: MutexGuard<'_, CombinerState<I, O>>) {
+    fn schedule_flush(self: &Arc<Self>, state: MutexGuard<'_, CombinerState<I, O>>) {
         if state.queue.len() >= self.limits.0 || state.in_flight + state.expected.0 == 0 {
             self.flush(state);
         } else if state.queue.len() == 1 {
@@ -259,7 +264,7 @@ mod tests {
 
         /// Starts as many single calls as may be in flight.
         fn occupy(&self) -> Vec<JoinOutcome<u32>> {
-            (0..MAX_SINGLES)
+            (0..MAX_UNBATCHED_CALLS)
                 .map(|_| self.call(0, 1).now_or_never().expect("no wait"))
                 .collect()
         }

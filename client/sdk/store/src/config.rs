@@ -11,7 +11,7 @@ use wmall_transport::Identity;
 
 use crate::error::ClientError;
 
-pub(crate) const CHAIN_ONLY: &str = "using the store requires `metadata` and `identity_dir`, which `wmall user init` writes; a \
+pub(crate) const CHAIN_ONLY_CONFIG_MESSAGE: &str = "using the store requires `metadata` and `identity_dir`, which `wmall user init` writes; a \
      configuration with only `[chain]` supports only chain commands";
 
 /// The configuration of a client.
@@ -144,7 +144,7 @@ impl ClientConfig {
         if config.metadata.is_empty() {
             return Err(ConfigError::Invalid {
                 path: path.display().to_string(),
-                why: CHAIN_ONLY.into(),
+                why: CHAIN_ONLY_CONFIG_MESSAGE.into(),
             });
         }
         Ok(config)

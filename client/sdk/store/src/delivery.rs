@@ -16,7 +16,7 @@ use crate::store::Client;
 
 const MAX_ADDRESS_BYTES: usize = 1024;
 
-fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError {
+fn error_with_hint(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError {
     RpcError::new(code, reason.into()).hint(hint).into()
 }
 
@@ -41,7 +41,7 @@ fn address_object(
         .zip(format!("addresses/{name}").parse().ok())
         .ok_or_else(|| {
             let hint = "the merchant names a bucket with `wmall mall open --address-bucket`";
-            error(
+            error_with_hint(
                 ErrorCode::BadRequest,
                 "the shop takes no delivery addresses",
                 hint,
@@ -71,7 +71,7 @@ impl AddressFile {
     ) -> Result<Self, ClientError> {
         if !(1..=MAX_ADDRESS_BYTES).contains(&text.trim().len()) {
             let reason = format!("a delivery address has 1 to {MAX_ADDRESS_BYTES} bytes");
-            return Err(error(
+            return Err(error_with_hint(
                 ErrorCode::OutOfBounds,
                 reason,
                 "give only what the parcel's label needs",
@@ -80,7 +80,7 @@ impl AddressFile {
 
         let bytes =
             hpke::seal(key, &hpke_info(&buyer), text.trim().as_bytes()).ok_or_else(|| {
-                error(
+                error_with_hint(
                     ErrorCode::BadRequest,
                     "the shop's address key is invalid",
                     "the merchant must run `wmall mall open --new-address-key`",
@@ -106,10 +106,10 @@ impl AddressFile {
         delivery: &impl Citation,
         bytes: Vec<u8>,
     ) -> Result<Self, ClientError> {
-        if bytes.len() > MAX_ADDRESS_BYTES + hpke::OVERHEAD
+        if bytes.len() > MAX_ADDRESS_BYTES + hpke::OVERHEAD_BYTES
             || blake3::hash(&bytes) != delivery.digest()
         {
-            return Err(error(
+            return Err(error_with_hint(
                 ErrorCode::BadRequest,
                 "this is not the address that the order cites",
                 "send that ciphertext",
@@ -137,9 +137,9 @@ impl AddressFile {
         let hint = "use the key that had opened the shop when the order was placed, or its file from `wmall mall secret`";
         let text = secrets
             .iter()
-            .find_map(|secret| open(&self.bytes, &self.buyer, secret));
+            .find_map(|secret| decrypt_address(&self.bytes, &self.buyer, secret));
         text.ok_or_else(|| {
-            error(
+            error_with_hint(
                 ErrorCode::Denied,
                 "this secret does not open the address",
                 hint,
@@ -158,7 +158,7 @@ impl Citation for AddressFile {
     }
 }
 
-fn open(bytes: &[u8], buyer: &AccountId, secret: &AddressSecret) -> Option<String> {
+fn decrypt_address(bytes: &[u8], buyer: &AccountId, secret: &AddressSecret) -> Option<String> {
     Some(String::from_utf8_lossy(&hpke::open(secret.bytes(), &hpke_info(buyer), bytes)?).into())
 }
 
@@ -225,7 +225,7 @@ impl Client {
         let bytes = match self
             .read(
                 &Source::Object(bucket, name),
-                (MAX_ADDRESS_BYTES + hpke::OVERHEAD) as u64,
+                (MAX_ADDRESS_BYTES + hpke::OVERHEAD_BYTES) as u64,
             )
             .await
         {
@@ -234,7 +234,7 @@ impl Client {
         };
 
         if blake3::hash(&bytes) != delivery.digest() {
-            return Err(error(
+            return Err(error_with_hint(
                 ErrorCode::Corrupt,
                 "the stored address is not the one that the buyer signed for",
                 "reject the order",
@@ -288,16 +288,22 @@ mod tests {
 
         let delivery = seal(" 1 High St\n").unwrap();
         let bytes = delivery.bytes.clone();
-        assert_eq!(open(&bytes, &buyer, &secret).as_deref(), Some("1 High St"));
+        assert_eq!(
+            decrypt_address(&bytes, &buyer, &secret).as_deref(),
+            Some("1 High St")
+        );
 
         assert_eq!(
             [
-                open(&bytes, &stranger, &secret),
-                open(&bytes, &buyer, &other)
+                decrypt_address(&bytes, &stranger, &secret),
+                decrypt_address(&bytes, &buyer, &other)
             ],
             [None, None]
         );
-        assert!((0..bytes.len()).all(|length| open(&bytes[..length], &buyer, &secret).is_none()));
+        assert!(
+            (0..bytes.len())
+                .all(|length| decrypt_address(&bytes[..length], &buyer, &secret).is_none())
+        );
 
         assert_ne!(
             address_object(&buyer, &delivery).unwrap(),

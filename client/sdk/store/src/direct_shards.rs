@@ -10,32 +10,32 @@ use wmall_proto::Role;
 /// One in this many chunks, starting with the first, is sent whole to a primary data node instead
 /// of as shards. The primary then computes the shards too, which checks the gateway's erasure
 /// coding.
-const CHECK_EVERY: u64 = 32;
+const CHUNKS_PER_ENCODING_CHECK: u64 = 32;
 /// Memory limit for the shards that are being sent directly. Beyond it, chunks are sent whole to a
 /// primary data node instead.
-const MEMORY_BYTES: usize = 160 << 20;
+const MAX_SHARD_BYTES_IN_FLIGHT: usize = 160 << 20;
 
-pub(crate) struct DirectShards {
+pub(crate) struct DirectShardPolicy {
     is_enabled: AtomicBool,
     chunks: AtomicU64,
     memory: Arc<Semaphore>,
 }
 
-impl DirectShards {
+impl DirectShardPolicy {
     pub(crate) fn new(role: Role) -> Self {
         Self {
             is_enabled: (role == Role::Gateway).into(),
             chunks: 0.into(),
-            memory: Semaphore::new(MEMORY_BYTES).into(),
+            memory: Semaphore::new(MAX_SHARD_BYTES_IN_FLIGHT).into(),
         }
     }
 
     /// Reserves memory for a chunk's shards. Returns `None` if the chunk has to go to a primary.
-    pub(crate) fn admit(&self, bytes: u32) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn try_reserve_shard_memory(&self, bytes: u32) -> Option<OwnedSemaphorePermit> {
         let is_checked = self
             .chunks
             .fetch_add(1, Relaxed)
-            .is_multiple_of(CHECK_EVERY);
+            .is_multiple_of(CHUNKS_PER_ENCODING_CHECK);
         if is_checked || !self.is_enabled.load(Relaxed) {
             return None;
         }
@@ -62,13 +62,14 @@ mod tests {
 
     #[test]
     fn primaries_check_sample_then_all_after_mismatch() {
-        let checked =
-            |direct: &DirectShards| Vec::from_iter((0..64).filter(|_| direct.admit(1).is_none()));
-        let gateway = DirectShards::new(Role::Gateway);
+        let checked = |direct: &DirectShardPolicy| {
+            Vec::from_iter((0..64).filter(|_| direct.try_reserve_shard_memory(1).is_none()))
+        };
+        let gateway = DirectShardPolicy::new(Role::Gateway);
         assert_eq!(checked(&gateway), [0, 32]);
 
         gateway.record_mismatch();
         assert_eq!(checked(&gateway).len(), 64);
-        assert_eq!(checked(&DirectShards::new(Role::Admin)).len(), 64);
+        assert_eq!(checked(&DirectShardPolicy::new(Role::Admin)).len(), 64);
     }
 }

@@ -19,11 +19,11 @@ use wmall_proto::{BucketName, ObjectName, PoolId};
 
 use crate::error::ClientError;
 use crate::grants::{ChunkOrigin, attach_passes};
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 /// Timeout for reading one leaf, a 64 KiB part of a chunk. After a timeout, the caller falls back
 /// to reading the whole chunk, which can try other disks.
-const LEAF_TIMEOUT: Duration = Duration::from_secs(1);
+const LEAF_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Returns whether the cluster has reached the feature level that gateways require.
@@ -33,21 +33,23 @@ impl Client {
 
     /// Tells the leader that this gateway is running or, with `None`, that it has shut down. For gateways only.
     pub async fn report_gateway(&self, report: Option<GatewayReport>) -> Result<(), ClientError> {
-        self.inner.ask(MetadataRequest::GatewayBeat(report)).await?;
+        self.inner
+            .call_leader(MetadataRequest::GatewayBeat(report))
+            .await?;
         Ok(())
     }
 
     /// Returns the gateways that should be running, for [`gateway_health`](wmall_proto::health::gateway_health).
     pub async fn gateways(&self) -> Result<Vec<GatewayStatus>, ClientError> {
-        match self.inner.ask(MetadataRequest::Gateways).await? {
+        match self.inner.call_leader(MetadataRequest::Gateways).await? {
             Response::Gateways(gateways) => Ok(gateways),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
     /// Sets whether anonymous callers of a gateway may read and list a bucket.
     pub async fn set_public(&self, bucket: BucketName, public: bool) -> Result<(), ClientError> {
-        self.administer(UserCommand::SetPublic(bucket, public))
+        self.run_admin_command(UserCommand::SetPublic(bucket, public))
             .await
     }
 
@@ -55,7 +57,7 @@ impl Client {
     pub async fn is_public(&self, bucket: BucketName) -> Result<bool, ClientError> {
         match self.inner.read(Query::Public(bucket)).await? {
             QueryReply::Public(public) => Ok(public),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -99,12 +101,12 @@ impl Client {
                 let etags = Vec::from_iter(entries.iter().filter_map(|(_, etag)| etag.as_deref()));
                 let storage = self.inner.bucket_storage_for_etags(&bucket, &etags).await?;
                 for (entry, etag) in &mut entries {
-                    storage.correct_entry(entry);
+                    storage.convert_entry_size(entry);
                     *etag = etag.take().and_then(|etag| storage.open_etag(etag));
                 }
                 Ok((entries, more))
             }
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -137,10 +139,10 @@ impl Client {
         file: &Manifest,
         number: usize,
     ) -> Result<Vec<Bytes>, ClientError> {
-        let chunk = ChunkOrigin::chunk(file, number);
+        let chunk = ChunkOrigin::chunk_with_origin(file, number);
         let length = file.chunk_length(number);
         Ok(match length as usize <= MAX_PIECE_BYTES {
-            true => self.inner.fetch_small(pool, chunk, length).await?,
+            true => self.inner.fetch_small_chunk(pool, chunk, length).await?,
             false => Box::pin(self.inner.fetch_chunk(pool, chunk, length)).await?,
         })
     }
@@ -155,7 +157,7 @@ impl Client {
         leaf: u32,
     ) -> Option<Bytes> {
         file.chunks().get(number)?;
-        let (chunk, origin) = ChunkOrigin::chunk(file, number);
+        let (chunk, origin) = ChunkOrigin::chunk_with_origin(file, number);
         let length = file.chunk_length(number);
 
         let map = &self.inner.map;
@@ -183,11 +185,11 @@ impl Client {
             offset,
             length,
         });
-        let read = attach_passes(self.inner.pass(origin).await.ok()?, read);
+        let read = attach_passes(self.inner.read_pass_for(origin).await.ok()?, read);
         match self
             .inner
             .endpoint
-            .call(&slot.target, &read, LEAF_TIMEOUT)
+            .call(&slot.target, &read, LEAF_READ_TIMEOUT)
             .await
         {
             Ok(Response::Leaf(proof)) if verify_slice(&chunk.0, length, leaf, &proof) => {

@@ -13,7 +13,7 @@ use wmall_proto::{ChunkId, FileId, Role, RpcError, codec};
 
 /// The grant cache has two generations. When the newer one holds this many authentication tags (one
 /// per chunk), the older one is dropped and a new one is started.
-const GENERATION_TAGS: usize = 2048;
+const MAX_TAGS_PER_GENERATION: usize = 2048;
 
 /// A chunk's place in its file. The manifest blocks are numbered after the last chunk.
 #[derive(Debug, Clone, Copy)]
@@ -24,7 +24,7 @@ pub(crate) struct ChunkOrigin {
 
 impl ChunkOrigin {
     /// Returns a chunk of a file with its origin.
-    pub(crate) fn chunk(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
+    pub(crate) fn chunk_with_origin(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
         (
             manifest.chunks()[number],
             Self {
@@ -40,7 +40,7 @@ impl ChunkOrigin {
         self.number - self.number % GRANT_CHUNKS
     }
 
-    pub(crate) fn pass_in(self, grant: &Grant) -> Option<Pass> {
+    pub(crate) fn pass_from_grant(self, grant: &Grant) -> Option<Pass> {
         grant.pass((self.number - self.first_in_grant()) as usize)
     }
 }
@@ -56,7 +56,7 @@ struct GrantCache {
 
 /// One client's read grants: permissions from the metadata nodes to read a file's chunks from data
 /// nodes.
-pub(crate) struct Grants {
+pub(crate) struct ReadGrants {
     /// Whether this client's role needs grants. False for an operator.
     pub(crate) role_needs_grants: bool,
     /// Whether the cluster enforces grants, if known. Clients that act for access keys share it.
@@ -84,7 +84,7 @@ pub(crate) fn attach_passes(
     }
 }
 
-impl Grants {
+impl ReadGrants {
     pub(crate) fn new(role: Role) -> Self {
         let (are_enforced, cache, requesting) = Default::default();
         Self {
@@ -96,7 +96,7 @@ impl Grants {
     }
 
     /// Returns an empty cache for another caller of the same cluster.
-    pub(crate) fn sibling(&self) -> Self {
+    pub(crate) fn clone_with_empty_cache(&self) -> Self {
         let (cache, requesting) = Default::default();
         Self {
             role_needs_grants: self.role_needs_grants,
@@ -118,17 +118,17 @@ impl Grants {
         *lock(&self.are_enforced) = Some(are_enforced);
     }
 
-    pub(crate) fn cached(&self, origin: ChunkOrigin) -> Option<Pass> {
+    pub(crate) fn cached_pass(&self, origin: ChunkOrigin) -> Option<Pass> {
         let key = (origin.file, origin.first_in_grant());
         lock(&self.cache)
             .generations
             .iter()
-            .find_map(|grants| origin.pass_in(grants.get(&key)?))
+            .find_map(|grants| origin.pass_from_grant(grants.get(&key)?))
     }
 
     pub(crate) fn insert(&self, first: u64, grant: Grant) {
         let mut cache = lock(&self.cache);
-        if cache.tags >= GENERATION_TAGS {
+        if cache.tags >= MAX_TAGS_PER_GENERATION {
             cache.generations.swap(0, 1);
             cache.generations[0].clear();
             cache.tags = 0;
@@ -140,12 +140,12 @@ impl Grants {
 
     /// Handles a data node's denial of a read, by removing the cached grant that `pass` came from.
     /// Returns whether retrying with a new grant could help.
-    pub(crate) fn reject(&self, origin: ChunkOrigin, pass: Option<Pass>) -> bool {
+    pub(crate) fn invalidate_rejected_pass(&self, origin: ChunkOrigin, pass: Option<Pass>) -> bool {
         let key = (origin.file, origin.first_in_grant());
         for grants in &mut lock(&self.cache).generations {
             if grants
                 .get(&key)
-                .is_some_and(|grant| origin.pass_in(grant) == pass)
+                .is_some_and(|grant| origin.pass_from_grant(grant) == pass)
             {
                 grants.remove(&key);
             }
@@ -158,7 +158,7 @@ impl Grants {
     }
 
     /// Returns whether the response to a request should come with grants.
-    pub(crate) fn should_accompany(&self, request: &Request) -> bool {
+    pub(crate) fn should_request_grants_with(&self, request: &Request) -> bool {
         let is_lookup = match request {
             Request::Metadata(MetadataRequest::Resolve(names)) => !names.is_empty(),
             Request::Metadata(MetadataRequest::Read { query, .. }) => {
@@ -176,7 +176,10 @@ impl Grants {
     }
 
     /// Caches the grants that came with a response, and returns the response without them.
-    pub(crate) fn receive(&self, response: Response) -> Result<Response, RpcError> {
+    pub(crate) fn extract_and_cache_grants(
+        &self,
+        response: Response,
+    ) -> Result<Response, RpcError> {
         let Response::Granted(inner, grants) = response else {
             return Ok(response);
         };

@@ -8,7 +8,7 @@ use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UserCommand
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
 use crate::error::ClientError;
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 impl Client {
     /// Creates a single-use join token that is valid for `ttl`. The secret is generated locally; the metadata
@@ -39,7 +39,7 @@ impl Client {
         {
             match answer {
                 Response::JoinAddress(address) => metadata.extend(address),
-                _ => return Err(unexpected().into()),
+                _ => return Err(unexpected_response().into()),
             }
         }
 
@@ -61,7 +61,7 @@ impl Client {
 
         let ttl_ms = ttl.as_millis() as u64;
         let id = token.id();
-        self.administer(UserCommand::CreateToken {
+        self.run_admin_command(UserCommand::CreateToken {
             id,
             role,
             name,
@@ -89,7 +89,7 @@ impl Client {
         {
             match answer {
                 Response::Dashboard(link) => links.extend(link),
-                _ => return Err(unexpected().into()),
+                _ => return Err(unexpected_response().into()),
             }
         }
 
@@ -119,7 +119,7 @@ impl Client {
         let mut all = Vec::new();
         for query in std::iter::once(Query::Tokens).chain(gateway_query) {
             let QueryReply::Tokens(tokens) = self.inner.read(query).await? else {
-                return Err(unexpected().into());
+                return Err(unexpected_response().into());
             };
             all.extend(tokens);
         }
@@ -132,7 +132,7 @@ impl Client {
     ///
     /// `NotFound` if there is no such token.
     pub async fn drop_token(&self, id: TokenId) -> Result<(), ClientError> {
-        self.administer(UserCommand::DropToken(id)).await
+        self.run_admin_command(UserCommand::DropToken(id)).await
     }
 
     /// Revokes all current certificates of a node or user, and returns the revoked principal. `role` may be
@@ -147,11 +147,11 @@ impl Client {
         let command = UserCommand::Revoke { name, role };
         match self
             .inner
-            .command(|request| MetadataRequest::Administer { request, command })
+            .send_command(|request| MetadataRequest::Administer { request, command })
             .await?
         {
             Response::Revoked(actor) => Ok(actor),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -161,7 +161,7 @@ impl Client {
     ///
     /// `OutOfBounds` for more than 256 scopes.
     pub async fn set_scopes(&self, user: User) -> Result<(), ClientError> {
-        self.administer(UserCommand::SetScopes(user)).await
+        self.run_admin_command(UserCommand::SetScopes(user)).await
     }
 
     /// Lists all users with their scopes.
@@ -180,7 +180,7 @@ impl Client {
                         return Ok(all);
                     }
                 }
-                _ => return Err(unexpected().into()),
+                _ => return Err(unexpected_response().into()),
             }
         }
     }
@@ -198,7 +198,7 @@ impl Client {
     ) -> Result<(Vec<AuditRecord>, bool), ClientError> {
         match self.inner.read(Query::Audit { first, limit }).await? {
             QueryReply::Audit { lines, more } => Ok((lines, more)),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 }

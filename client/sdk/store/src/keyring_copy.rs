@@ -13,14 +13,18 @@ use crate::seal::{Keyring, ReaderKey};
 
 /// A keyring's secrets, oldest first. Every later version of a keyring keeps the oldest secret, so
 /// that secret shows whether two keyrings are versions of the same one.
-pub(crate) type Secrets = Vec<[u8; 32]>;
+pub(crate) type KeyringSecrets = Vec<[u8; 32]>;
 
-pub(crate) fn error(code: ErrorCode, reason: String, hint: impl Into<String>) -> RpcError {
+pub(crate) fn error_with_hint(
+    code: ErrorCode,
+    reason: String,
+    hint: impl Into<String>,
+) -> RpcError {
     RpcError::new(code, reason).hint(hint)
 }
 
-pub(crate) fn unreadable(path: &Path, why: impl std::fmt::Display) -> RpcError {
-    error(
+pub(crate) fn unreadable_file_error(path: &Path, why: impl std::fmt::Display) -> RpcError {
+    error_with_hint(
         ErrorCode::Denied,
         format!("cannot read {}: {why}", path.display()),
         "restore the file from a backup",
@@ -28,20 +32,20 @@ pub(crate) fn unreadable(path: &Path, why: impl std::fmt::Display) -> RpcError {
 }
 
 /// Reads a file of at most 1 MiB, if it exists.
-pub(crate) fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, RpcError> {
+pub(crate) fn read_file_if_exists(path: &Path) -> Result<Option<Vec<u8>>, RpcError> {
     let mut bytes = Vec::new();
     match File::open(path).and_then(|file| io::copy(&mut io::Read::take(file, 1 << 20), &mut bytes))
     {
         Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
         read => read
             .map(|_| Some(bytes))
-            .map_err(|why| unreadable(path, why)),
+            .map_err(|why| unreadable_file_error(path, why)),
     }
 }
 
 /// Returns why `next` is not a valid successor of `known`, or `None` if it is. Secrets are compared
 /// only if `key` opens both keyrings.
-pub(crate) fn conflict(
+pub(crate) fn keyring_conflict(
     known: &Keyring,
     next: &Keyring,
     key: Option<&ReaderKey>,
@@ -50,7 +54,7 @@ pub(crate) fn conflict(
         return None;
     }
 
-    let open = |keyring: &Keyring| keyring.open::<Secrets>(key?);
+    let open = |keyring: &Keyring| keyring.open::<KeyringSecrets>(key?);
     match open(known).zip(open(next)) {
         _ if known.signer != next.signer => Some("has a keyring of another owner"),
         Some((known, next)) if known.first().is_some_and(|first| !next.contains(first)) => {
@@ -70,7 +74,7 @@ pub(crate) struct KeyringCopy<'a> {
 }
 
 impl<'a> KeyringCopy<'a> {
-    pub(crate) fn of(identity_dir: &Path, bucket: &'a BucketName) -> Self {
+    pub(crate) fn for_bucket(identity_dir: &Path, bucket: &'a BucketName) -> Self {
         Self {
             directory: identity_dir.join("keyrings"),
             bucket,
@@ -83,10 +87,11 @@ impl<'a> KeyringCopy<'a> {
 
     pub(crate) fn read(&self) -> Result<Option<Keyring>, RpcError> {
         let parse = |bytes: Vec<u8>| {
-            Keyring::read(&bytes, self.bucket.as_str())
-                .ok_or_else(|| unreadable(&self.path(), "it is not this bucket's keyring"))
+            Keyring::read(&bytes, self.bucket.as_str()).ok_or_else(|| {
+                unreadable_file_error(&self.path(), "it is not this bucket's keyring")
+            })
         };
-        read_optional(&self.path())?.map(parse).transpose()
+        read_file_if_exists(&self.path())?.map(parse).transpose()
     }
 
     /// Locks the directory against other processes with this identity, until the returned file is
@@ -105,16 +110,16 @@ impl<'a> KeyringCopy<'a> {
         let _lock = self.lock()?;
         let next = Keyring::read(bytes, self.bucket.as_str()).ok_or(ErrorKind::InvalidData)?;
         match self.read().map_err(io::Error::other)? {
-            Some(known) if conflict(&known, &next, Some(key)).is_some() => return Ok(()),
+            Some(known) if keyring_conflict(&known, &next, Some(key)).is_some() => return Ok(()),
             // `key` cannot decrypt the old copy, so it is unknown whether the new keyring has all
             // of its secrets. Keep a backup of the old copy.
-            Some(known) if known.open::<Secrets>(key).is_none() => {
+            Some(known) if known.open::<KeyringSecrets>(key).is_none() => {
                 _ = self.archive(&fs::read(self.path())?)?
             }
             _ => {}
         }
 
-        write(&self.path(), bytes)
+        write_keyring_file(&self.path(), bytes)
     }
 
     /// Saves a keyring under a name that depends on its content, and returns the path.
@@ -125,12 +130,12 @@ impl<'a> KeyringCopy<'a> {
             blake3::hash(bytes).to_hex()
         ));
         fs::create_dir_all(&self.directory)?;
-        write(&path, bytes).map(|()| path)
+        write_keyring_file(&path, bytes).map(|()| path)
     }
 
     /// Archives the copy and removes the original. Returns the archive's path, or `None` if there
     /// is no copy.
-    pub(crate) fn set_aside(&self) -> io::Result<Option<PathBuf>> {
+    pub(crate) fn archive_and_remove(&self) -> io::Result<Option<PathBuf>> {
         if !self.path().try_exists()? {
             return Ok(None);
         }
@@ -141,7 +146,7 @@ impl<'a> KeyringCopy<'a> {
     }
 }
 
-fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn write_keyring_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut out = OutFile::create_over_key(path)?;
     out.file().write_all(bytes).and_then(|()| out.publish())
 }

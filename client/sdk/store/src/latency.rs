@@ -3,7 +3,7 @@
 //! The 95th percentile of recent reads from all disks sets the hedge delay. A moving average per disk
 //! identifies slow disks. A read that lost to its hedge counts with the time it had taken so far. Readers
 //! avoid a slow disk and so get no new samples from it, which is why the classification expires after
-//! [`SLOW_DISK_RETRY`]. Latencies are normalised per MiB, so that chunks of different sizes are comparable.
+//! [`SLOW_DISK_RETRY_DELAY`]. Latencies are normalised per MiB, so that chunks of different sizes are comparable.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use wmall_proto::DiskId;
 
 /// Number of recent reads kept for the percentile.
-const SAMPLES: usize = 256;
+const MAX_LATENCY_SAMPLES: usize = 256;
 /// Minimum number of samples before the percentile is used.
 const MIN_SAMPLES: usize = 16;
 /// Maximum hedge delay. Also the delay used until there are enough samples.
@@ -24,7 +24,7 @@ const SLOW_FACTOR: f64 = 4.0;
 const SAMPLE_WEIGHT: f64 = 0.1;
 
 /// Time without a new sample after which a slow disk is tried again.
-const SLOW_DISK_RETRY: Duration = Duration::from_secs(30);
+const SLOW_DISK_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// A disk's average latency in seconds per MiB, and when it was last updated.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ struct DiskLatency {
 
 /// Read latency statistics.
 #[derive(Debug, Default)]
-pub(crate) struct Latency {
+pub(crate) struct ReadLatencyStats {
     recent: VecDeque<f64>,
     // Bounded by the number of disks in the cluster map.
     disks: HashMap<DiskId, DiskLatency>,
@@ -46,11 +46,11 @@ fn seconds_per_mib(time: Duration, bytes: u32) -> f64 {
     time.as_secs_f64() / f64::from(bytes.div_ceil(1 << 20).max(1))
 }
 
-impl Latency {
+impl ReadLatencyStats {
     /// Records the duration of a completed read.
     pub(crate) fn record(&mut self, disk: DiskId, bytes: u32, took: Duration, now: Instant) {
         let seconds = seconds_per_mib(took, bytes);
-        if self.recent.len() >= SAMPLES {
+        if self.recent.len() >= MAX_LATENCY_SAMPLES {
             self.recent.pop_front();
         }
         self.recent.push_back(seconds);
@@ -101,7 +101,7 @@ impl Latency {
         let Some(own) = self.disks.get(&disk) else {
             return false;
         };
-        if now.saturating_duration_since(own.updated_at) > SLOW_DISK_RETRY {
+        if now.saturating_duration_since(own.updated_at) > SLOW_DISK_RETRY_DELAY {
             return false;
         }
 
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn hedge_delay_is_clamped_95th_percentile() {
-        let mut latency = Latency::default();
+        let mut latency = ReadLatencyStats::default();
         let now = Instant::now();
         assert_eq!(
             latency.hedge_delay(1000),
@@ -150,13 +150,14 @@ mod tests {
         );
         assert_eq!(latency.hedge_delay(16 << 20), MAX_HEDGE_DELAY);
 
-        (0..SAMPLES).for_each(|_| latency.record(DiskId(0), 1000, Duration::from_micros(50), now));
+        (0..MAX_LATENCY_SAMPLES)
+            .for_each(|_| latency.record(DiskId(0), 1000, Duration::from_micros(50), now));
         assert_eq!(latency.hedge_delay(1000), MIN_HEDGE_DELAY);
     }
 
     /// Returns statistics in which disks 0 to 2 respond in 5 ms.
-    fn three_fast_disks(now: Instant) -> Latency {
-        let mut latency = Latency::default();
+    fn three_fast_disks(now: Instant) -> ReadLatencyStats {
+        let mut latency = ReadLatencyStats::default();
         for _ in 0..20 {
             (0..3).for_each(|n| latency.record(DiskId(n), 1 << 20, Duration::from_millis(5), now));
         }
@@ -195,7 +196,10 @@ mod tests {
             "what is usual is what reads that ended took"
         );
 
-        assert!(!latency.is_slow(DiskId(3), now + SLOW_DISK_RETRY + Duration::from_secs(1)));
+        assert!(!latency.is_slow(
+            DiskId(3),
+            now + SLOW_DISK_RETRY_DELAY + Duration::from_secs(1)
+        ));
 
         // A read that is cancelled early must not lower a slow disk's average.
         latency.record_cancelled_sample(DiskId(3), 1 << 20, Duration::from_millis(1), now);

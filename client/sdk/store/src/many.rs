@@ -12,10 +12,10 @@ use wmall_proto::RpcError;
 use crate::{Client, ClientError, Download, PutOptions, PutSummary, Source};
 
 /// Maximum number of files that were started but whose results were not yet taken.
-const WINDOW_FILES: usize = 256;
+const MAX_FILES_IN_FLIGHT: usize = 256;
 /// No further upload starts while the uploads whose results were not yet taken total this many
 /// bytes.
-const WINDOW_BYTES: usize = 32 << 20;
+const MAX_BYTES_IN_FLIGHT: usize = 32 << 20;
 
 impl Client {
     /// Uploads many files that are in memory, and yields one result per file, in input order.
@@ -115,7 +115,7 @@ impl Client {
 }
 
 /// Runs jobs as concurrent tasks, and yields their results in order. Each job comes with its size
-/// in bytes. `WINDOW_FILES` and `WINDOW_BYTES` limit how many are started ahead.
+/// in bytes. `MAX_FILES_IN_FLIGHT` and `MAX_BYTES_IN_FLIGHT` limit how many are started ahead.
 fn spawn_ordered<T, F>(
     jobs: impl Stream<Item = (usize, F)>,
 ) -> impl Stream<Item = Result<T, ClientError>> + Unpin
@@ -128,8 +128,8 @@ where
     let mut bytes = 0;
 
     stream::poll_fn(move |context| {
-        while running.len() < WINDOW_FILES
-            && bytes < WINDOW_BYTES
+        while running.len() < MAX_FILES_IN_FLIGHT
+            && bytes < MAX_BYTES_IN_FLIGHT
             && let Poll::Ready(Some((size, job))) = jobs.poll_next_unpin(context)
         {
             bytes += size;
@@ -165,9 +165,9 @@ mod tests {
     #[tokio::test]
     async fn results_are_ordered_and_read_ahead_is_bounded() {
         for (size, window) in [
-            (1, WINDOW_FILES),
-            (WINDOW_BYTES / 4, 4),
-            (2 * WINDOW_BYTES, 1),
+            (1, MAX_FILES_IN_FLIGHT),
+            (MAX_BYTES_IN_FLIGHT / 4, 4),
+            (2 * MAX_BYTES_IN_FLIGHT, 1),
         ] {
             let started = Cell::new(0);
             let job = |n: usize| {

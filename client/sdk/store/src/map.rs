@@ -8,7 +8,7 @@ use wmall_proto::rpc::TopologyReply;
 use wmall_proto::{DiskId, ErrorCode, NodeName, PgRow, PoolId, RpcError, Topology};
 use wmall_transport::Target;
 
-use crate::latency::Latency;
+use crate::latency::ReadLatencyStats;
 
 /// How long a node or disk is tried last after a failure.
 const AVOID_PERIOD: Duration = Duration::from_secs(2);
@@ -17,8 +17,8 @@ struct TopologyView {
     topology: Arc<Topology>,
     suspects: HashSet<NodeName>,
     // Bounded by the number of nodes and disks in the cluster map.
-    avoided: HashMap<Avoided, Instant>,
-    latency: Latency,
+    avoided: HashMap<AvoidedNodeOrDisk, Instant>,
+    latency: ReadLatencyStats,
     /// The last reading of the cluster's clock in milliseconds, and when it was received.
     time: Option<(u64, Instant)>,
     /// Whether a background task has been started to read the cluster's clock again.
@@ -29,7 +29,7 @@ struct TopologyView {
 
 /// A node or disk to try last.
 #[derive(PartialEq, Eq, Hash)]
-enum Avoided {
+enum AvoidedNodeOrDisk {
     Node(NodeName),
     /// One disk only. The node's other disks are unaffected.
     Disk(DiskId),
@@ -43,7 +43,7 @@ impl TopologyCache {
         let topology = Arc::new(Topology::empty());
         let suspects = HashSet::new();
         let avoided = HashMap::new();
-        let latency = Latency::default();
+        let latency = ReadLatencyStats::default();
         Self(Mutex::new(TopologyView {
             topology,
             suspects,
@@ -61,13 +61,14 @@ impl TopologyCache {
 
     /// Returns whether the cluster has reached a feature level, or `None` if the cached level is
     /// missing or too old to tell.
-    pub(crate) fn has_level(&self, wanted: u32) -> Option<bool> {
-        const RECHECK: Duration = Duration::from_secs(5);
+    pub(crate) fn has_feature_level(&self, wanted: u32) -> Option<bool> {
+        const FEATURE_LEVEL_CACHE_TTL: Duration = Duration::from_secs(5);
         let (level, at) = self.lock().level?;
-        (level >= wanted || level > 0 && at.elapsed() < RECHECK).then_some(level >= wanted)
+        (level >= wanted || level > 0 && at.elapsed() < FEATURE_LEVEL_CACHE_TTL)
+            .then_some(level >= wanted)
     }
 
-    pub(crate) fn set_level(&self, level: u32) {
+    pub(crate) fn set_feature_level(&self, level: u32) {
         self.lock().level = Some((level, Instant::now()));
     }
 
@@ -109,7 +110,7 @@ impl TopologyCache {
     }
 
     /// Discards the last reading of the cluster's clock after it proved wrong.
-    pub(crate) fn forget_time(&self) {
+    pub(crate) fn discard_clock_reading(&self) {
         self.lock().time = None;
     }
 
@@ -140,10 +141,10 @@ impl TopologyCache {
 
     /// Records a failed call, so that the disk or its whole node, depending on `error`, is tried last for a
     /// while.
-    pub(crate) fn avoid(&self, slot: &SlotTarget, error: ErrorCode) {
+    pub(crate) fn avoid_after_failure(&self, slot: &SlotTarget, error: ErrorCode) {
         let avoided = match error.is_of_disk() {
-            true => Avoided::Disk(slot.disk),
-            false => Avoided::Node(slot.target.node.clone()),
+            true => AvoidedNodeOrDisk::Disk(slot.disk),
+            false => AvoidedNodeOrDisk::Node(slot.target.node.clone()),
         };
         self.lock()
             .avoided
@@ -209,8 +210,8 @@ impl TopologyCache {
         // Try the destination of a moving slot after the other responsive disks.
         places
             .iter_mut()
-            .for_each(|p| p.is_filling = p.moving && row.slots.contains(&p.disk));
-        places.sort_by_key(|p| (p.is_unresponsive, p.is_filling));
+            .for_each(|p| p.is_move_destination = p.moving && row.slots.contains(&p.disk));
+        places.sort_by_key(|p| (p.is_unresponsive, p.is_move_destination));
         places
     }
 }
@@ -227,8 +228,8 @@ impl TopologyView {
         let target = |(slot, disk, moving): (u8, DiskId, bool)| {
             let node = topology.node_of(disk)?;
             let is_avoided = |whom| self.avoided.get(&whom).is_some_and(|&until| until > now);
-            let avoided =
-                is_avoided(Avoided::Node(node.name.clone())) || is_avoided(Avoided::Disk(disk));
+            let avoided = is_avoided(AvoidedNodeOrDisk::Node(node.name.clone()))
+                || is_avoided(AvoidedNodeOrDisk::Disk(disk));
             let silent = avoided || !topology.trusts(disk) || self.suspects.contains(&node.name);
 
             let target = Target::data(&node.name, &node.address);
@@ -240,7 +241,7 @@ impl TopologyView {
                 is_unresponsive: silent,
                 slow,
                 moving,
-                is_filling: false,
+                is_move_destination: false,
             })
         };
 
@@ -263,5 +264,5 @@ pub(crate) struct SlotTarget {
     /// Whether the slot is moving from or to this disk, in which case the disk may not have the piece.
     pub(crate) moving: bool,
     /// Whether the slot is moving to this disk.
-    pub(crate) is_filling: bool,
+    pub(crate) is_move_destination: bool,
 }

@@ -8,7 +8,7 @@ use wmall_proto::rpc::{
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, Pool, PoolName, Scheme};
 
 use crate::error::ClientError;
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 impl Client {
     /// Creates a pool with `1 << pg_bits` placement groups.
@@ -23,13 +23,13 @@ impl Client {
         scheme: Scheme,
         pg_bits: u8,
     ) -> Result<(), ClientError> {
-        self.administer(UserCommand::CreatePool {
+        self.run_admin_command(UserCommand::CreatePool {
             name,
             scheme,
             pg_bits,
         })
         .await?;
-        Ok(self.inner.refresh().await?)
+        Ok(self.inner.refresh_map().await?)
     }
 
     /// Lists all pools.
@@ -65,8 +65,8 @@ impl Client {
         pool: Option<&PoolName>,
         rules: BucketRules,
     ) -> Result<(), ClientError> {
-        let pool = self.inner.pool(pool, None).await?.name;
-        self.administer(UserCommand::CreateBucket { name, pool, rules })
+        let pool = self.inner.find_pool(pool, None).await?.name;
+        self.run_admin_command(UserCommand::CreateBucket { name, pool, rules })
             .await
     }
 
@@ -80,13 +80,13 @@ impl Client {
         name: BucketName,
         change: BucketChange,
     ) -> Result<(), ClientError> {
-        self.administer(UserCommand::ChangeBucket { name, change })
+        self.run_admin_command(UserCommand::ChangeBucket { name, change })
             .await
     }
 
     pub(crate) async fn send_name_command(&self, command: NameCommand) -> Result<(), ClientError> {
         self.inner
-            .command(|request| MetadataRequest::Name { request, command })
+            .send_command(|request| MetadataRequest::Name { request, command })
             .await?;
         Ok(())
     }
@@ -299,12 +299,12 @@ impl Client {
             .await?
         {
             QueryReply::Trash { mut entries, more } => {
-                entries
-                    .iter_mut()
-                    .for_each(|entry| storage.correct_size(&mut entry.record.object.size));
+                entries.iter_mut().for_each(|entry| {
+                    storage.convert_to_plaintext_size(&mut entry.record.object.size)
+                });
                 Ok((entries, more))
             }
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -316,7 +316,7 @@ impl Client {
     /// and `purge` is not set.
     pub async fn remove_bucket(&self, name: BucketName, purge: bool) -> Result<(), ClientError> {
         self.inner.buckets.forget(&name);
-        self.administer(UserCommand::RemoveBucket {
+        self.run_admin_command(UserCommand::RemoveBucket {
             name: name.clone(),
             purge,
         })
@@ -344,7 +344,7 @@ impl Client {
                         return Ok(all);
                     }
                 }
-                _ => return Err(unexpected().into()),
+                _ => return Err(unexpected_response().into()),
             }
         }
     }
@@ -403,10 +403,10 @@ impl Client {
             QueryReply::Objects { mut entries, more } => {
                 entries
                     .iter_mut()
-                    .for_each(|entry| storage.correct_size(&mut entry.record.size));
+                    .for_each(|entry| storage.convert_to_plaintext_size(&mut entry.record.size));
                 Ok((entries, more))
             }
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -438,10 +438,10 @@ impl Client {
             Ok(QueryReply::Delimited { mut entries, more }) => {
                 entries
                     .iter_mut()
-                    .for_each(|entry| storage.correct_entry(entry));
+                    .for_each(|entry| storage.convert_entry_size(entry));
                 return Ok((entries, more));
             }
-            Ok(_) => return Err(unexpected().into()),
+            Ok(_) => return Err(unexpected_response().into()),
             // An older release cannot decode the query. Scan its objects instead.
             Err(error) if error.code == ErrorCode::BadRequest && !delimiter.is_empty() => {}
             Err(error) => return Err(error.into()),

@@ -5,10 +5,10 @@ use wmall_proto::network::{NetworkStatus, Path};
 use wmall_proto::rpc::{MetadataRequest, Response};
 
 use crate::error::ClientError;
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 /// Number of probes per metadata node. Repeating the probe gives MTU discovery time to finish.
-const PROBES: usize = 40;
+const PROBES_PER_NODE: usize = 40;
 
 impl Client {
     /// Returns whether this client is connected to a metadata node at another site.
@@ -22,9 +22,9 @@ impl Client {
     ///
     /// Only the [common errors](Client#errors).
     pub async fn network(&self) -> Result<NetworkStatus, ClientError> {
-        match self.inner.ask(MetadataRequest::Network).await? {
+        match self.inner.call_leader(MetadataRequest::Network).await? {
             Response::Network(network) => Ok(network),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -35,7 +35,7 @@ impl Client {
         let measure = |member: wmall_transport::Target| async move {
             let nodes = vec![(member.role, member.node.clone(), member.address)];
             let mut path = None;
-            for _ in 0..PROBES {
+            for _ in 0..PROBES_PER_NODE {
                 let Some(Some(measured)) = self.inner.endpoint.probe(nodes.clone()).await.pop()
                 else {
                     break;

@@ -8,7 +8,7 @@ use wmall_proto::{ErrorCode, FileId, RpcError};
 
 use crate::error::ClientError;
 use crate::grants::ChunkOrigin;
-use crate::store::{Client, ClientInner, unexpected};
+use crate::store::{Client, ClientInner, unexpected_response};
 
 /// How long to wait for the leader to issue a read grant, before asking any other metadata node.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
@@ -22,7 +22,7 @@ impl Client {
     pub async fn enforcement(&self) -> Result<Enforcement, ClientError> {
         match self.inner.read(Query::Enforcement).await? {
             QueryReply::Enforcement(enforcement) => Ok(enforcement),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -32,7 +32,8 @@ impl Client {
     ///
     /// `Unsupported` below feature level 6.
     pub async fn enforce_grants(&self, is_enforced: bool) -> Result<(), ClientError> {
-        self.administer(UserCommand::SetGrants(is_enforced)).await
+        self.run_admin_command(UserCommand::SetGrants(is_enforced))
+            .await
     }
 
     /// Checks that this client may still read a file. Use it before serving the file's bytes from a cache.
@@ -53,7 +54,7 @@ impl Client {
         match self
             .inner
             .members
-            .call_once(&self.inner.wrap(&request), LEADER_TIMEOUT)
+            .call_once(&self.inner.wrap_for_authorisation(&request), LEADER_TIMEOUT)
             .await
         {
             Ok(_) => Ok(()),
@@ -76,21 +77,21 @@ impl ClientInner {
         .into();
         let reply = match self
             .members
-            .open(&self.wrap(&request), LEADER_TIMEOUT)
+            .open(&self.wrap_for_authorisation(&request), LEADER_TIMEOUT)
             .await
             .map(|reply| reply.response)
         {
             Ok(Response::Read(reply)) => Ok(reply),
-            Ok(_) => Err(unexpected()),
+            Ok(_) => Err(unexpected_response()),
             Err(error) if !error.code.is_transient() => Err(error),
-            Err(_) => self.read_existing(query).await,
+            Err(_) => self.read_with_leader_fallback(query).await,
         };
 
         let grant = match reply {
             Ok(QueryReply::Grant(grant)) => grant,
             // An earlier release cannot decode the query.
             Err(error) if error.code == ErrorCode::BadRequest => None,
-            Ok(_) => return Err(unexpected()),
+            Ok(_) => return Err(unexpected_response()),
             Err(error) => return Err(error),
         };
 
@@ -100,10 +101,13 @@ impl ClientInner {
 
     /// Returns the pass that permits reading a chunk from a data node, and requests a read grant if
     /// none is cached. Returns `None` if the client needs no pass.
-    pub(crate) async fn pass(&self, origin: ChunkOrigin) -> Result<Option<Pass>, RpcError> {
+    pub(crate) async fn read_pass_for(
+        &self,
+        origin: ChunkOrigin,
+    ) -> Result<Option<Pass>, RpcError> {
         let cached_pass = || match self.grants.are_enforced() {
             Some(false) => Some(None),
-            _ => self.grants.cached(origin).map(Some),
+            _ => self.grants.cached_pass(origin).map(Some),
         };
         if let Some(pass) = cached_pass() {
             return Ok(pass);
@@ -129,7 +133,9 @@ impl ClientInner {
             grant => grant?,
         };
 
-        let pass = grant.as_ref().and_then(|grant| origin.pass_in(grant));
+        let pass = grant
+            .as_ref()
+            .and_then(|grant| origin.pass_from_grant(grant));
         grant
             .into_iter()
             .for_each(|grant| self.grants.insert(origin.first_in_grant(), grant));
@@ -138,18 +144,18 @@ impl ClientInner {
 
     /// Calls a data node with a chunk's pass. If the node rejects the pass, retries once with a new
     /// pass.
-    pub(crate) async fn with_pass<T, F: Future<Output = Result<T, RpcError>>>(
+    pub(crate) async fn call_with_read_pass<T, F: Future<Output = Result<T, RpcError>>>(
         &self,
         origin: ChunkOrigin,
         call: impl Fn(Option<Pass>) -> F,
     ) -> Result<T, RpcError> {
         let mut may_retry = true;
         loop {
-            let pass = self.pass(origin).await?;
+            let pass = self.read_pass_for(origin).await?;
             match call(pass).await {
                 Err(error)
                     if error.code == ErrorCode::Denied
-                        && self.grants.reject(origin, pass)
+                        && self.grants.invalidate_rejected_pass(origin, pass)
                         && may_retry =>
                 {
                     may_retry = false;

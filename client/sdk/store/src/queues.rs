@@ -19,10 +19,10 @@ use crate::combiner::Combiner;
 pub(crate) const PUT_TIMEOUT: Duration = Duration::from_secs(12);
 /// After a batch finishes, how long to wait for its callers to make their follow-up calls, so that
 /// those form one batch too. A put is followed by a commit, and a lookup by a read.
-const NEXT_STAGE_WITHIN: Duration = Duration::from_millis(2);
+const FOLLOW_UP_CALL_WAIT: Duration = Duration::from_millis(2);
 /// After a batch of puts or lookups, its callers are likely to start on their next files. The queue
 /// waits for those calls for the batch's latency multiplied by this factor.
-const RETURN_WITHIN_BATCHES: u32 = 4;
+const REPEAT_CALL_WAIT_FACTOR: u32 = 4;
 
 /// A small chunk that waits to be stored.
 pub(crate) struct SmallPut {
@@ -61,7 +61,7 @@ pub(crate) type BucketAndName = (BucketName, ObjectName);
 pub(crate) type ResolveResult = Result<ResolvedObject, RpcError>;
 
 /// One combiner for each kind of call that can be batched.
-pub(crate) struct Queues {
+pub(crate) struct BatchQueues {
     pub(crate) puts: Arc<Combiner<SmallPut, BatchPutOutcome>>,
     pub(crate) reads: Arc<Combiner<SmallRead, Bytes>>,
     pub(crate) writes: Arc<Combiner<Write, WriteAttempt>>,
@@ -75,7 +75,7 @@ pub(crate) struct Queues {
     accepted: Mutex<Option<(bool, Instant)>>,
 }
 
-impl Queues {
+impl BatchQueues {
     pub(crate) fn new() -> Self {
         let data = (MAX_DATA_ITEMS, MAX_DATA_BYTES);
         let metadata = (MAX_METADATA_ITEMS, usize::MAX);
@@ -94,8 +94,8 @@ impl Queues {
     /// Tells the queues which calls to wait for after a batch has stored `chunks` small files: a
     /// commit for each file, and then each caller's next put.
     pub(crate) fn expect_after_puts(&self, chunks: usize, took: Duration) {
-        self.writes.expect(chunks, NEXT_STAGE_WITHIN);
-        self.puts.expect(chunks, took * RETURN_WITHIN_BATCHES);
+        self.writes.expect(chunks, FOLLOW_UP_CALL_WAIT);
+        self.puts.expect(chunks, took * REPEAT_CALL_WAIT_FACTOR);
     }
 
     /// Tells the queues which calls to wait for after a batch of `names` lookups: a read for each
@@ -107,19 +107,19 @@ impl Queues {
         small: usize,
         took: Duration,
     ) {
-        self.reads.expect(small, NEXT_STAGE_WITHIN);
-        queue.expect(names, took * RETURN_WITHIN_BATCHES);
+        self.reads.expect(small, FOLLOW_UP_CALL_WAIT);
+        queue.expect(names, took * REPEAT_CALL_WAIT_FACTOR);
     }
 
     /// Returns whether the cluster accepts batches, or `None` if it has to be asked.
-    pub(crate) fn accepted(&self) -> Option<bool> {
+    pub(crate) fn cached_batch_support(&self) -> Option<bool> {
         let accepted = *self.accepted.lock().unwrap_or_else(PoisonError::into_inner);
         accepted
             .filter(|(_, until)| Instant::now() < *until)
             .map(|(accepted, _)| accepted)
     }
 
-    pub(crate) fn set_accepted(&self, accepted: bool, valid_for: Duration) {
+    pub(crate) fn cache_batch_support(&self, accepted: bool, valid_for: Duration) {
         *self.accepted.lock().unwrap_or_else(PoisonError::into_inner) =
             Some((accepted, Instant::now() + valid_for));
     }

@@ -31,7 +31,7 @@ impl Client {
         keyring: Vec<u8>,
     ) -> Result<(), ClientError> {
         let replaces = current.map(|bytes| blake3::hash(bytes).into());
-        self.administer(UserCommand::SetKeyring {
+        self.run_admin_command(UserCommand::SetKeyring {
             bucket,
             replaces,
             keyring,
@@ -47,7 +47,7 @@ impl Client {
         listing: VersionListing,
     ) -> Result<(Vec<VersionRecord>, bool), ClientError> {
         if let Some(QueryReply::VersionRecords(records, more)) = self
-            .read_if_known(Query::VersionRecords(listing.clone()))
+            .read_if_query_known(Query::VersionRecords(listing.clone()))
             .await?
         {
             return Ok((records, more));
@@ -81,7 +81,7 @@ impl Client {
             properties: Properties::default(),
         };
 
-        match (self.inner.inspect(&wanted, false).await, entry.kind) {
+        match (self.inner.resolve_version(&wanted, false).await, entry.kind) {
             (Ok(FoundVersion::Object(found, info)), _) => {
                 // Leave out a retention that merely repeats the bucket's rule.
                 let bucket_retention = record
@@ -123,6 +123,6 @@ impl Client {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<ResolvedObject, ClientError> {
-        Ok(self.inner.resolve(bucket, name, true).await?)
+        Ok(self.inner.resolve_object(bucket, name, true).await?)
     }
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 pub(crate) const TICK_INTERVAL: Duration = Duration::from_millis(250);
 /// A gap between ticks of at least this length means that the process was suspended. Load causes shorter
 /// delays.
-const SUSPENSION_GAP: Duration = Duration::from_secs(3);
+const MIN_SUSPENSION_GAP: Duration = Duration::from_secs(3);
 
 /// A clock that does not advance while the process is suspended.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl RunningClock {
     }
 
     /// Returns how long the process has been running since `then`.
-    pub(crate) fn since(&self, then: ClockReading) -> Duration {
+    pub(crate) fn running_time_since(&self, then: ClockReading) -> Duration {
         self.now().ran.saturating_sub(then.ran)
     }
 
@@ -81,7 +81,7 @@ impl TickState {
     fn tick(&mut self, now: Instant) -> ClockReading {
         let gap = now.saturating_duration_since(self.last);
         self.last = self.last.max(now);
-        match gap >= SUSPENSION_GAP {
+        match gap >= MIN_SUSPENSION_GAP {
             true => {
                 self.ran += TICK_INTERVAL;
                 self.suspended += gap - TICK_INTERVAL;

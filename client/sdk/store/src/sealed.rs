@@ -17,9 +17,14 @@ use wmall_proto::{BucketName, ErrorCode, RpcError};
 
 use crate::bucket_cache::BucketStorage;
 use crate::error::ClientError;
-use crate::keyring_copy::{KeyringCopy, Secrets, conflict, error, read_optional, unreadable};
-use crate::seal::{Keyring, ReaderId, ReaderKey, SealKeys, bound_twin, strict_mark};
-use crate::store::{Client, ClientInner, unexpected};
+use crate::keyring_copy::{
+    KeyringCopy, KeyringSecrets, error_with_hint, keyring_conflict, read_file_if_exists,
+    unreadable_file_error,
+};
+use crate::seal::{
+    Keyring, ReaderId, ReaderKey, SealKeys, derive_bound_twin_key, derive_strict_keyring_marker,
+};
+use crate::store::{Client, ClientInner, unexpected_response};
 
 /// Name of the reader key's file in an identity directory.
 const READER_KEY_FILE: &str = "reader.key";
@@ -41,17 +46,17 @@ pub enum KeyringChange {
 }
 
 /// Derives the signing key for the keyrings that `key` owns.
-fn signer(key: &ReaderKey) -> KeyFile {
+fn keyring_signing_key(key: &ReaderKey) -> KeyFile {
     KeyFile::of_seed(blake3::derive_key(
         "wmall 2026 keyring signer v1",
         &key.secret(),
     ))
 }
 
-fn parse(bytes: &[u8], bucket: &BucketName) -> Result<Keyring, RpcError> {
+fn parse_keyring(bytes: &[u8], bucket: &BucketName) -> Result<Keyring, RpcError> {
     Keyring::read(bytes, bucket.as_str()).ok_or_else(|| {
         let hint = format!("a reader can put its own copy back with `wmall seal restore {bucket}`");
-        error(
+        error_with_hint(
             ErrorCode::Corrupt,
             format!("the keyring of bucket {bucket} is damaged"),
             hint,
@@ -60,9 +65,9 @@ fn parse(bytes: &[u8], bucket: &BucketName) -> Result<Keyring, RpcError> {
 }
 
 impl ReaderKey {
-    /// Returns the [`Keyring::signer`] of the buckets that this key owns.
+    /// Returns the [`Keyring::keyring_signing_key`] of the buckets that this key owns.
     pub fn owner_key(&self) -> wmall_rbft::PublicKey {
-        signer(self).public()
+        keyring_signing_key(self).public()
     }
 
     /// Loads the key in an identity directory, if it has one.
@@ -73,12 +78,12 @@ impl ReaderKey {
     pub fn load(identity_dir: &Path) -> Result<Option<Self>, RpcError> {
         let path = identity_dir.join(READER_KEY_FILE);
         let malformed = || {
-            unreadable(
+            unreadable_file_error(
                 &path,
                 "it must have exactly one line that starts with AGE-SECRET-KEY-1",
             )
         };
-        read_optional(&path)?
+        read_file_if_exists(&path)?
             .map(|text| Self::parse(&String::from_utf8_lossy(&text)).ok_or_else(malformed))
             .transpose()
     }
@@ -146,7 +151,7 @@ impl ClientInner {
         match reply? {
             QueryReply::Keyring(bucket, keyring) => Ok((bucket, keyring)),
             QueryReply::Bucket(bucket) => Ok((bucket, None)),
-            _ => Err(unexpected()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -197,7 +202,7 @@ impl ClientInner {
     }
 
     fn keyring_copy<'a>(&self, bucket: &'a BucketName) -> KeyringCopy<'a> {
-        KeyringCopy::of(&self.identity_dir, bucket)
+        KeyringCopy::for_bucket(&self.identity_dir, bucket)
     }
 
     /// Checks the cluster's keyring against the local copy, decrypts it, and updates the copy.
@@ -206,8 +211,10 @@ impl ClientInner {
         bucket: &BucketName,
         copy: Option<Keyring>,
         stored: Option<&[u8]>,
-    ) -> Result<Option<(ReaderKey, Keyring, Secrets)>, RpcError> {
-        let keyring = stored.map(|bytes| parse(bytes, bucket)).transpose()?;
+    ) -> Result<Option<(ReaderKey, Keyring, KeyringSecrets)>, RpcError> {
+        let keyring = stored
+            .map(|bytes| parse_keyring(bytes, bucket))
+            .transpose()?;
         let key = if keyring.is_some() {
             ReaderKey::load(&self.identity_dir)?
         } else {
@@ -216,7 +223,7 @@ impl ClientInner {
 
         let conflict = match (&copy, &keyring) {
             (Some(_), None) => Some("is no longer sealed"),
-            (Some(copy), Some(keyring)) => conflict(copy, keyring, key.as_ref()),
+            (Some(copy), Some(keyring)) => keyring_conflict(copy, keyring, key.as_ref()),
             (None, _) => None,
         };
         if let Some(conflict) = conflict {
@@ -224,7 +231,7 @@ impl ClientInner {
                 "after a restore of the metadata, run `wmall seal restore {bucket}`; if the bucket was replaced on \
                  purpose, run `wmall seal accept {bucket}`"
             );
-            return Err(error(
+            return Err(error_with_hint(
                 ErrorCode::Unsafe,
                 format!("bucket {bucket} {conflict}"),
                 hint,
@@ -239,7 +246,7 @@ impl ClientInner {
             let hint = format!(
                 "give the output of `wmall seal key` to the owner, who runs `wmall seal add {bucket} KEY`"
             );
-            error(
+            error_with_hint(
                 ErrorCode::Denied,
                 format!("bucket {bucket} is sealed, and this client is not among its readers"),
                 hint,
@@ -276,7 +283,7 @@ impl Client {
         self.inner.buckets.forget(bucket);
         self.inner
             .keyring_copy(bucket)
-            .set_aside()
+            .archive_and_remove()
             .map_err(|source| ClientError::Local {
                 what: "setting the keyring's copy aside",
                 source,
@@ -284,12 +291,12 @@ impl Client {
     }
 
     /// Generates the secrets for a new bucket key: a random secret, preceded by the key that
-    /// `bound_twin` derives from it. The derived key is left out if the cluster cannot store the
+    /// `derive_bound_twin_key` derives from it. The derived key is left out if the cluster cannot store the
     /// attribute that binds an object to its name.
-    async fn new_secrets(&self) -> Result<Secrets, ClientError> {
+    async fn new_secrets(&self) -> Result<KeyringSecrets, ClientError> {
         let secret = wmall_base::random::bytes();
         Ok(if self.supports_attributes().await? {
-            vec![bound_twin(&secret), secret]
+            vec![derive_bound_twin_key(&secret), secret]
         } else {
             vec![secret]
         })
@@ -306,7 +313,7 @@ impl Client {
             .read_bucket(bucket)
             .await?
             .1
-            .map(|bytes| parse(&bytes, bucket))
+            .map(|bytes| parse_keyring(&bytes, bucket))
             .transpose()?)
     }
 
@@ -324,7 +331,7 @@ impl Client {
     ) -> Result<(), ClientError> {
         if self.inner.read_bucket(bucket).await?.1.is_some() {
             let hint = format!("`wmall seal show {bucket}` lists its readers");
-            return Err(error(
+            return Err(error_with_hint(
                 ErrorCode::AlreadyExists,
                 format!("bucket {bucket} is already sealed"),
                 hint,
@@ -342,7 +349,7 @@ impl Client {
             (bucket.as_str(), 1),
             vec![owner.id()],
             &secrets,
-            &signer(owner),
+            &keyring_signing_key(owner),
         )?;
         self.set_keyring(bucket, None, keyring, owner).await
     }
@@ -376,7 +383,7 @@ impl Client {
             .open_keyring(bucket, copy, stored.as_deref())?
             .ok_or_else(|| {
                 let hint = format!("`wmall seal init {bucket}` seals an empty bucket");
-                error(
+                error_with_hint(
                     ErrorCode::NotFound,
                     format!("bucket {bucket} is not sealed"),
                     hint,
@@ -384,7 +391,7 @@ impl Client {
             })?;
 
         if key.owner_key() != owner {
-            return Err(error(
+            return Err(error_with_hint(
                 ErrorCode::Denied,
                 format!("only the owner of bucket {bucket} can change its keyring"),
                 show_hint,
@@ -398,7 +405,7 @@ impl Client {
                 .for_each(|new| readers.extend((!readers.contains(&new)).then_some(new))),
             KeyringChange::Rotate(removed) => {
                 if removed.contains(&key.id()) {
-                    return Err(error(
+                    return Err(error_with_hint(
                         ErrorCode::BadRequest,
                         "the owner cannot be removed".into(),
                         show_hint,
@@ -406,7 +413,7 @@ impl Client {
                     .into());
                 }
                 if let Some(unknown) = removed.iter().find(|reader| !readers.contains(reader)) {
-                    return Err(error(
+                    return Err(error_with_hint(
                         ErrorCode::NotFound,
                         format!("{unknown} is not a reader"),
                         show_hint,
@@ -420,7 +427,7 @@ impl Client {
             KeyringChange::RequireBinding if !SealKeys::new(secrets.clone()).binds() => {
                 let reason =
                     format!("the key of bucket {bucket} does not bind objects to their names");
-                return Err(error(
+                return Err(error_with_hint(
                     ErrorCode::Unsupported,
                     reason,
                     format!("run `wmall seal reencrypt {bucket}`"),
@@ -432,20 +439,29 @@ impl Client {
                 // derived key, because writers encrypt with the last entries.
                 let anchor = wmall_base::random::bytes();
                 let current = secrets[secrets.len() - 2..].to_vec();
-                secrets.extend([anchor, strict_mark(&anchor)].into_iter().chain(current));
+                secrets.extend(
+                    [anchor, derive_strict_keyring_marker(&anchor)]
+                        .into_iter()
+                        .chain(current),
+                );
             }
         }
 
         if readers.len() > MAX_READERS || secrets.len() > MAX_KEYS {
             let reason = format!("a keyring has at most {MAX_READERS} readers and {MAX_KEYS} keys");
-            return Err(error(ErrorCode::OutOfBounds, reason, "continue in a new bucket").into());
+            return Err(error_with_hint(
+                ErrorCode::OutOfBounds,
+                reason,
+                "continue in a new bucket",
+            )
+            .into());
         }
 
         let keyring = Keyring::write(
             (bucket.as_str(), version.saturating_add(1)),
             readers,
             &secrets,
-            &signer(&key),
+            &keyring_signing_key(&key),
         )?;
         self.set_keyring(bucket, stored.as_deref(), keyring, &key)
             .await
@@ -474,10 +490,10 @@ impl Client {
         bucket: &BucketName,
         path: &Path,
     ) -> Result<(), ClientError> {
-        let bytes = read_optional(path)?.ok_or_else(|| {
+        let bytes = read_file_if_exists(path)?.ok_or_else(|| {
             let hint =
                 "run this as a reader that has used the bucket, or restore the file from a backup";
-            error(
+            error_with_hint(
                 ErrorCode::NotFound,
                 format!("there is no copy of the keyring at {}", path.display()),
                 hint,
@@ -485,14 +501,14 @@ impl Client {
         })?;
 
         let unusable = || {
-            unreadable(
+            unreadable_file_error(
                 path,
                 "it is not a keyring of this bucket that this client's reader.key opens",
             )
         };
         let own = Keyring::read(&bytes, bucket.as_str()).ok_or_else(unusable)?;
         let key = ReaderKey::load(&self.inner.identity_dir)?.ok_or_else(unusable)?;
-        let own_secrets: Secrets = own.open(&key).ok_or_else(unusable)?;
+        let own_secrets: KeyringSecrets = own.open(&key).ok_or_else(unusable)?;
 
         let Some(stored) = self.inner.read_bucket(bucket).await?.1 else {
             return self.set_keyring(bucket, None, bytes, &key).await;
@@ -506,9 +522,9 @@ impl Client {
             return self.set_keyring(bucket, Some(&stored), bytes, &key).await;
         };
 
-        let next = match theirs.open::<Secrets>(&key) {
-            Some(_) if conflict(&own, &theirs, Some(&key)).is_none() => stored.clone(),
-            Some(_) if conflict(&theirs, &own, Some(&key)).is_none() => bytes,
+        let next = match theirs.open::<KeyringSecrets>(&key) {
+            Some(_) if keyring_conflict(&own, &theirs, Some(&key)).is_none() => stored.clone(),
+            Some(_) if keyring_conflict(&theirs, &own, Some(&key)).is_none() => bytes,
             Some(mut secrets) if [own.signer, theirs.signer] == [key.owner_key(); 2] => {
                 let common = secrets
                     .iter()
@@ -524,7 +540,12 @@ impl Client {
                     .into_iter()
                     .filter(|reader| own.readers.contains(reader))
                     .collect();
-                Keyring::write((bucket.as_str(), version), readers, &secrets, &signer(&key))?
+                Keyring::write(
+                    (bucket.as_str(), version),
+                    readers,
+                    &secrets,
+                    &keyring_signing_key(&key),
+                )?
             }
             _ => {
                 let reason = format!(
@@ -535,7 +556,7 @@ impl Client {
                      the owner for `wmall seal restore {bucket} --from FILE`",
                     path.display()
                 );
-                return Err(error(ErrorCode::Unsafe, reason, hint).into());
+                return Err(error_with_hint(ErrorCode::Unsafe, reason, hint).into());
             }
         };
 
@@ -551,7 +572,7 @@ impl Client {
     ) -> Result<(), ClientError> {
         let replaces = old.map(|old| blake3::hash(old).into());
         let set = self
-            .administer(UserCommand::SetKeyring {
+            .run_admin_command(UserCommand::SetKeyring {
                 bucket: bucket.clone(),
                 replaces,
                 keyring: keyring.clone(),

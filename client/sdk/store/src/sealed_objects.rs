@@ -9,12 +9,12 @@ use wmall_proto::versions::{FoundVersion, Properties, VersionRef, Versioning};
 use wmall_proto::{BucketName, FileId, ObjectName, RpcError};
 
 use crate::bucket_cache::BucketStorage;
-use crate::seal::{BindingSubject, ID_BYTES, SealKeys};
-use crate::store::{Client, ClientInner, unexpected};
+use crate::seal::{BindingSubject, KEY_ID_BYTES, SealKeys};
+use crate::store::{Client, ClientInner, unexpected_response};
 use crate::{ClientError, PutOptions, Source};
 
 /// An object that is younger than this may have a key that the cached keyring lacks.
-const RECENT_MS: u64 = 10_000;
+const RECENT_OBJECT_AGE_MS: u64 = 10_000;
 
 /// The keys of a sealed object, or why this client has none.
 type ObjectKeys = Result<Option<SealKeys>, RpcError>;
@@ -49,19 +49,20 @@ impl ClientInner {
         // its lookup is repeated if the bucket was not yet known to be sealed.
         let with_attributes =
             with_attributes || self.acting_for.is_some() || self.buckets.was_sealed(bucket);
-        let resolving = async { Ok(self.resolve(bucket, name, with_attributes).await) };
+        let resolving = async { Ok(self.resolve_object(bucket, name, with_attributes).await) };
         let (storage, found) = tokio::try_join!(self.bucket_storage(bucket), resolving)?;
         let found = match storage.sealed.is_some() && !with_attributes {
-            true => Box::pin(self.resolve(bucket, name, true)).await?,
+            true => Box::pin(self.resolve_object(bucket, name, true)).await?,
             false => found?,
         };
 
-        self.unseal(storage, bucket, name, found).await
+        self.decrypt_object_metadata(storage, bucket, name, found)
+            .await
     }
 
     /// Converts an object's stored size and attributes to plaintext, and selects the keys that may
     /// decrypt its content.
-    pub(crate) async fn unseal(
+    pub(crate) async fn decrypt_object_metadata(
         self: &Arc<Self>,
         mut storage: BucketStorage,
         bucket: &BucketName,
@@ -69,21 +70,21 @@ impl ClientInner {
         mut found: ResolvedObject,
     ) -> Result<(ResolvedObject, ObjectKeys), RpcError> {
         if found.record.file != found.file.id {
-            return Err(unexpected());
+            return Err(unexpected_response());
         }
 
         let may_lack_key = match &found.attributes {
             Some(stored) => storage.lacks_key_of(&stored.etag),
             None => {
                 storage.sealed.is_some()
-                    && self.map.now_ms().abs_diff(found.record.modified_ms) < RECENT_MS
+                    && self.map.now_ms().abs_diff(found.record.modified_ms) < RECENT_OBJECT_AGE_MS
             }
         };
         if may_lack_key {
             storage = self.fetch_bucket_storage(bucket).await?;
         }
 
-        storage.correct_size(&mut found.record.size);
+        storage.convert_to_plaintext_size(&mut found.record.size);
         let subject = BindingSubject {
             bucket,
             name,
@@ -93,7 +94,7 @@ impl ClientInner {
         let opened = found
             .attributes
             .take()
-            .map(|stored| storage.open(stored, Some(subject)))
+            .map(|stored| storage.open_attributes(stored, Some(subject)))
             .transpose();
 
         let keys = opened.and_then(|attributes| {
@@ -121,7 +122,7 @@ impl Client {
     /// # Errors
     ///
     /// As [`Client::get`].
-    pub async fn key_id(&self, file: FileId) -> Result<[u8; ID_BYTES], ClientError> {
+    pub async fn key_id(&self, file: FileId) -> Result<[u8; KEY_ID_BYTES], ClientError> {
         self.get(&Source::File(file), None).await?.key_id().await
     }
 
@@ -135,7 +136,9 @@ impl Client {
         if keys.count() < 2 {
             return Ok(keys);
         }
-        Ok(keys.only(&self.key_id(file).await?).unwrap_or(keys))
+        Ok(keys
+            .restricted_to_key(&self.key_id(file).await?)
+            .unwrap_or(keys))
     }
 
     /// Seals an object again with its bucket's current key, and keeps its attributes. The earlier file stays as a

@@ -14,17 +14,17 @@ use wmall_proto::{ErrorCode, Pool, PoolId, PoolName, RequestId, Role, RpcError, 
 use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
 
 use crate::bucket_cache::BucketCache;
-use crate::config::{CHAIN_ONLY, ClientConfig};
-use crate::direct_shards::DirectShards;
+use crate::config::{CHAIN_ONLY_CONFIG_MESSAGE, ClientConfig};
+use crate::direct_shards::DirectShardPolicy;
 use crate::error::ClientError;
-use crate::grants::Grants;
+use crate::grants::ReadGrants;
 use crate::map::{SlotTarget, TopologyCache};
-use crate::queues::Queues;
+use crate::queues::BatchQueues;
 use crate::running::RunningClock;
 use crate::window::TransferWindows;
 
 /// Maximum attempts to fetch the cluster map from the leader.
-const MAP_TRIES: usize = 5;
+const MAX_MAP_FETCH_ATTEMPTS: usize = 5;
 
 /// Maximum time that opening a client waits for certificate renewal.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,7 +34,7 @@ const MAX_CLOCK_READING_AGE: Duration = Duration::from_secs(5);
 
 /// Upper limit on retrying a command, whatever the configured timeout. The metadata nodes remember a
 /// command's response for this long.
-const LONGEST_RETRY: Duration = Duration::from_millis(LONGEST_RETRY_MS);
+const MAX_COMMAND_RETRY_TIME: Duration = Duration::from_millis(LONGEST_RETRY_MS);
 
 /// A progress callback. It receives a running total: bytes, unless the call documents another unit.
 pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
@@ -83,7 +83,7 @@ pub(crate) struct ClientInner {
     pub(crate) members: Arc<Members>,
     pub(crate) map: Arc<TopologyCache>,
     pub(crate) running_clock: Arc<RunningClock>,
-    pub(crate) direct_shards: Arc<DirectShards>,
+    pub(crate) direct_shards: Arc<DirectShardPolicy>,
     pub(crate) upload_windows: Arc<TransferWindows>,
     pub(crate) download_windows: Arc<TransferWindows>,
     /// Background tasks that renew the certificate and tick the clock of running time.
@@ -91,8 +91,8 @@ pub(crate) struct ClientInner {
     /// Set if a gateway acts for an access key, or with `Some(None)` for an anonymous caller.
     pub(crate) acting_for: Option<Option<KeyId>>,
     pub(crate) timeout: Duration,
-    pub(crate) queues: Queues,
-    pub(crate) grants: Grants,
+    pub(crate) queues: BatchQueues,
+    pub(crate) grants: ReadGrants,
     /// The running timeout of the current call to the metadata nodes, if there is one.
     wait: Mutex<Option<MetadataWait>>,
     pub(crate) buckets: BucketCache,
@@ -111,7 +111,7 @@ struct MetadataWait {
 }
 
 impl MetadataWait {
-    fn since(since: Instant) -> Self {
+    fn starting_at(since: Instant) -> Self {
         Self {
             since,
             map_at: None,
@@ -119,7 +119,7 @@ impl MetadataWait {
     }
 
     /// Returns whether the cluster map arrived too long ago for the next request to share its timeout.
-    fn is_over(&self) -> bool {
+    fn is_too_old_to_share(&self) -> bool {
         self.map_at
             .is_some_and(|at| at.elapsed() >= SHARED_TIMEOUT_WINDOW)
     }
@@ -127,9 +127,9 @@ impl MetadataWait {
 
 /// Resets the client's timeout for metadata calls when it is dropped. A cancelled call would
 /// otherwise leave its deadline to the next call.
-pub(crate) struct WaitGuard<'a>(pub(crate) &'a ClientInner);
+pub(crate) struct MetadataWaitGuard<'a>(pub(crate) &'a ClientInner);
 
-impl Drop for WaitGuard<'_> {
+impl Drop for MetadataWaitGuard<'_> {
     fn drop(&mut self) {
         *self.0.lock_wait() = None;
     }
@@ -161,8 +161,8 @@ impl Client {
     pub async fn connect(config: &ClientConfig) -> Result<Self, ClientError> {
         let begun = Instant::now();
         let store = Self::open(config).await?;
-        *store.inner.lock_wait() = Some(MetadataWait::since(begun));
-        store.inner.refresh().await?;
+        *store.inner.lock_wait() = Some(MetadataWait::starting_at(begun));
+        store.inner.refresh_map().await?;
         Ok(store)
     }
 
@@ -176,7 +176,7 @@ impl Client {
     /// network endpoint cannot be created, `BadRequest` if `config` lists no metadata nodes.
     pub async fn open(config: &ClientConfig) -> Result<Self, ClientError> {
         if config.metadata.is_empty() {
-            return Err(RpcError::new(ErrorCode::BadRequest, CHAIN_ONLY).into());
+            return Err(RpcError::new(ErrorCode::BadRequest, CHAIN_ONLY_CONFIG_MESSAGE).into());
         }
 
         let identity = Identity::load(&config.identity_dir)?;
@@ -190,7 +190,7 @@ impl Client {
         // A metadata node renews its certificate itself.
         let renews = identity.peer().role != Role::Metadata;
         if renews && identity.peer().is_due(wmall_base::clock::now_ms()) {
-            let trying = renew(&renewal, &endpoint);
+            let trying = try_renew_certificate(&renewal, &endpoint);
             if tokio::time::timeout(RENEWAL_TIMEOUT, trying).await.is_err() {
                 tracing::warn!(
                     name: "the_certificate_is_due_for_renewal_and_was_not_renewed_in_time",
@@ -213,12 +213,12 @@ impl Client {
         });
 
         let inner = Arc::new(ClientInner {
-            queues: Queues::new(),
+            queues: BatchQueues::new(),
             tasks: Arc::new([renewal, ticker].map(AbortOnDropHandle::new)),
             acting_for: None,
-            grants: Grants::new(identity.peer().role),
+            grants: ReadGrants::new(identity.peer().role),
             running_clock: running,
-            direct_shards: DirectShards::new(identity.peer().role).into(),
+            direct_shards: DirectShardPolicy::new(identity.peer().role).into(),
             upload_windows: Arc::default(),
             download_windows: Arc::default(),
             endpoint,
@@ -254,9 +254,9 @@ impl Client {
             download_windows: self.inner.download_windows.clone(),
             tasks: tasks.clone(),
             acting_for: Some(key),
-            grants: self.inner.grants.sibling(),
+            grants: self.inner.grants.clone_with_empty_cache(),
             timeout: *timeout,
-            queues: Queues::new(),
+            queues: BatchQueues::new(),
             wait: Mutex::default(),
             buckets: BucketCache::default(),
             identity_dir: self.inner.identity_dir.clone(),
@@ -294,8 +294,8 @@ impl ClientInner {
     /// a caller, a request that depends on the caller's scopes is wrapped in `ActFor`. If the
     /// cluster enforces read grants, a file lookup is wrapped in `Granting`, so that its response
     /// includes them.
-    pub(crate) fn wrap<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
-        let wants_grants = self.grants.should_accompany(request);
+    pub(crate) fn wrap_for_authorisation<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
+        let wants_grants = self.grants.should_request_grants_with(request);
         let inner = match (self.acting_for, request) {
             (Some(key), _) if !Role::Gateway.may_call(request.kind()) => MetadataRequest::ActFor {
                 key,
@@ -316,7 +316,7 @@ impl ClientInner {
     /// order.
     pub(crate) async fn nearest_first(&self, mut slots: Vec<SlotTarget>) -> Vec<SlotTarget> {
         let is_usable =
-            |slot: &&SlotTarget| !(slot.is_unresponsive || slot.slow || slot.is_filling);
+            |slot: &&SlotTarget| !(slot.is_unresponsive || slot.slow || slot.is_move_destination);
         let rest = slots.split_off(slots.iter().take_while(is_usable).count());
         let mut slots = self
             .endpoint
@@ -334,21 +334,21 @@ impl ClientInner {
     pub(crate) fn deadline(&self) -> Instant {
         let mut waiting = self.lock_wait();
         let wait = waiting
-            .filter(|wait| !wait.is_over())
-            .unwrap_or_else(|| MetadataWait::since(Instant::now()));
-        *waiting = Some(MetadataWait::since(wait.since));
+            .filter(|wait| !wait.is_too_old_to_share())
+            .unwrap_or_else(|| MetadataWait::starting_at(Instant::now()));
+        *waiting = Some(MetadataWait::starting_at(wait.since));
         wait.since + self.timeout
     }
 
     /// Sends a request to the leader, retrying until the deadline.
-    pub(crate) async fn ask(&self, request: MetadataRequest) -> Result<Response, RpcError> {
+    pub(crate) async fn call_leader(&self, request: MetadataRequest) -> Result<Response, RpcError> {
         let request = Request::from(request);
-        let ends_wait = WaitGuard(self);
+        let ends_wait = MetadataWaitGuard(self);
         let answer = loop {
             let begun = self.running_clock.now();
             let answer = self
                 .members
-                .call_until(&self.wrap(&request), self.deadline())
+                .call_until(&self.wrap_for_authorisation(&request), self.deadline())
                 .await;
 
             // If this process was suspended, the failure says nothing about the nodes, so retry. Every
@@ -376,20 +376,20 @@ impl ClientInner {
         *self.lock_wait() = continued;
 
         if let Ok(Response::Status(status)) = &answer {
-            self.map.set_level(status.feature_level);
+            self.map.set_feature_level(status.feature_level);
         }
-        self.grants.receive(answer?)
+        self.grants.extract_and_cache_grants(answer?)
     }
 
     /// Sends a command to the leader, retrying until the deadline. All attempts share one request id, so a
     /// command whose response was lost returns the same response again. The id carries the cluster's time,
     /// which is refreshed first if the last reading is old.
-    pub(crate) async fn command(
+    pub(crate) async fn send_command(
         self: &Arc<Self>,
         request: impl FnOnce(RequestId) -> MetadataRequest,
     ) -> Result<Response, RpcError> {
         let mut request = Request::from(request(self.new_request_id().await?));
-        match self.command_once(&request).await {
+        match self.send_command_with_fixed_id(&request).await {
             // The timestamp in the request id was too old, because the cluster's time was read from
             // a lagging metadata node. No attempt can have taken effect, so retrying with a new id
             // is safe.
@@ -398,7 +398,7 @@ impl ClientInner {
                 may_have_effect: false,
             }) if error.code == ErrorCode::RequestExpired => {
                 set_request_id(&mut request, self.new_request_id().await?);
-                self.command_once(&request).await
+                self.send_command_with_fixed_id(&request).await
             }
             answer => answer,
         }
@@ -407,7 +407,7 @@ impl ClientInner {
 
     /// Refreshes the reading of the cluster's clock in the background before it gets too old, so
     /// that the next command does not have to wait for a refresh.
-    pub(crate) fn prepare_command(self: &Arc<Self>) {
+    pub(crate) fn refresh_clock_in_background(self: &Arc<Self>) {
         if self.map.claim_clock_refresh(MAX_CLOCK_READING_AGE / 2) {
             let this = self.clone();
             wmall_tasks::spawn(async move {
@@ -428,7 +428,7 @@ impl ClientInner {
         if !self.map.has_clock_reading_within(MAX_CLOCK_READING_AGE) {
             // The refresh and the command share one timeout. If the refresh fails, the command would fail
             // too.
-            self.refresh().await?;
+            self.refresh_map().await?;
         }
         Ok(RequestId::new(
             self.map.now_ms(),
@@ -436,16 +436,19 @@ impl ClientInner {
         ))
     }
 
-    async fn command_once(self: &Arc<Self>, request: &Request) -> Result<Response, Refused> {
-        let deadline = self.deadline().min(Instant::now() + LONGEST_RETRY);
-        let _ends_wait = WaitGuard(self);
-        self.write_until(request, deadline)
+    async fn send_command_with_fixed_id(
+        self: &Arc<Self>,
+        request: &Request,
+    ) -> Result<Response, Refused> {
+        let deadline = self.deadline().min(Instant::now() + MAX_COMMAND_RETRY_TIME);
+        let _ends_wait = MetadataWaitGuard(self);
+        self.write_with_deadline(request, deadline)
             .await
             .inspect_err(|Refused { error, .. }| {
                 // Discard the estimate of the cluster's time. It falls behind if this machine
                 // sleeps, because that stops the monotonic clock.
                 if error.code == ErrorCode::RequestExpired {
-                    self.map.forget_time();
+                    self.map.discard_clock_reading();
                 }
             })
     }
@@ -453,14 +456,14 @@ impl ClientInner {
     /// Performs a linearizable read, which sees every write acknowledged before it.
     pub(crate) async fn read(&self, query: Query) -> Result<QueryReply, RpcError> {
         match self
-            .ask(MetadataRequest::Read {
+            .call_leader(MetadataRequest::Read {
                 linearizable: true,
                 query,
             })
             .await?
         {
             Response::Read(reply) => Ok(reply),
-            _ => Err(unexpected()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -473,29 +476,30 @@ impl ClientInner {
         .into();
 
         let left = self.deadline().saturating_duration_since(Instant::now());
-        let _ends_wait = WaitGuard(self);
-        match self
-            .grants
-            .receive(self.members.call_any(&self.wrap(&request), left).await?)?
-        {
+        let _ends_wait = MetadataWaitGuard(self);
+        match self.grants.extract_and_cache_grants(
+            self.members
+                .call_any(&self.wrap_for_authorisation(&request), left)
+                .await?,
+        )? {
             Response::Read(reply) => Ok(reply),
-            _ => Err(unexpected()),
+            _ => Err(unexpected_response()),
         }
     }
 
     pub(crate) async fn supports_versions(&self) -> Result<bool, RpcError> {
-        if self.map.has_level(VERSIONS).is_none() {
-            Box::pin(self.ask(MetadataRequest::Status)).await?;
+        if self.map.has_feature_level(VERSIONS).is_none() {
+            Box::pin(self.call_leader(MetadataRequest::Status)).await?;
         }
         // A newly started cluster has no feature level yet. It will get the newest level, which
         // supports versions.
-        Ok(self.map.has_level(VERSIONS).unwrap_or(true))
+        Ok(self.map.has_feature_level(VERSIONS).unwrap_or(true))
     }
 
     /// Fetches the cluster map if none is cached.
     pub(crate) async fn ensure_map(&self) -> Result<(), RpcError> {
         if self.map.topology().version == 0 {
-            self.refresh().await
+            self.refresh_map().await
         } else {
             Ok(())
         }
@@ -519,8 +523,8 @@ impl ClientInner {
         // serves, and only after applying all committed entries. The map request then goes to the
         // node that responded last. That is the leader, unless a concurrent call or an election
         // intervenes, in which case the loop retries.
-        for _ in 0..MAP_TRIES {
-            self.ask(MetadataRequest::Status).await?;
+        for _ in 0..MAX_MAP_FETCH_ATTEMPTS {
+            self.call_leader(MetadataRequest::Status).await?;
             if self.read_map().await? {
                 return Ok(());
             }
@@ -533,7 +537,7 @@ impl ClientInner {
     pub(crate) async fn ensure_pool(&self, pool: PoolId) -> Result<(), RpcError> {
         let is_missing = || !self.map.topology().pools.contains_key(&pool);
         if is_missing() {
-            self.refresh().await?;
+            self.refresh_map().await?;
         }
         if is_missing() {
             self.refresh_from_leader().await
@@ -544,7 +548,7 @@ impl ClientInner {
 
     /// Fetches the cluster map if it has changed. Any member may respond, even a lagging one. The leader also
     /// reports which nodes are unresponsive.
-    pub(crate) async fn refresh(&self) -> Result<(), RpcError> {
+    pub(crate) async fn refresh_map(&self) -> Result<(), RpcError> {
         self.read_map().await.map(drop)
     }
 
@@ -554,7 +558,7 @@ impl ClientInner {
         let _ = if self.is_wide_area() {
             self.refresh_from_leader().await
         } else {
-            self.refresh().await
+            self.refresh_map().await
         };
     }
 
@@ -565,9 +569,12 @@ impl ClientInner {
     /// Fetches the cluster map, and returns whether the response came from the leader.
     async fn read_map(&self) -> Result<bool, RpcError> {
         let known = self.map.topology().version;
-        match self.ask(MetadataRequest::GetTopology { known }).await? {
+        match self
+            .call_leader(MetadataRequest::GetTopology { known })
+            .await?
+        {
             Response::Topology(reply) => self.apply_map(reply),
-            _ => Err(unexpected()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -583,7 +590,7 @@ impl ClientInner {
     }
 
     /// Finds a pool by name or scheme. If neither is given, returns the oldest pool.
-    pub(crate) async fn pool(
+    pub(crate) async fn find_pool(
         &self,
         name: Option<&PoolName>,
         scheme: Option<Scheme>,
@@ -610,7 +617,7 @@ impl ClientInner {
 
 /// Makes one attempt to renew a certificate that is due. Failure is only logged, because the certificate is
 /// still valid for a while.
-async fn renew(renewal: &Renewal, endpoint: &Endpoint) {
+async fn try_renew_certificate(renewal: &Renewal, endpoint: &Endpoint) {
     match renewal.renew().await {
         Ok(identity) => {
             if let Err(error) = endpoint.renew(&identity) {
@@ -662,7 +669,7 @@ pub(crate) fn versions_unsupported() -> RpcError {
     .hint("upgrade every process to the new release, then run `wmall upgrade finalize`")
 }
 
-pub(crate) fn unexpected() -> RpcError {
+pub(crate) fn unexpected_response() -> RpcError {
     RpcError::internal("the response type does not match the request")
 }
 

@@ -8,12 +8,12 @@ use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UpkeepComma
 use wmall_proto::{BucketName, ErrorCode, FileId, PoolName};
 
 use crate::error::ClientError;
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 impl Client {
     /// Performs a linearizable read. Returns `None` if the metadata nodes run a release that cannot
     /// decode the query.
-    pub(crate) async fn read_if_known(
+    pub(crate) async fn read_if_query_known(
         &self,
         query: Query,
     ) -> Result<Option<QueryReply>, ClientError> {
@@ -30,18 +30,18 @@ impl Client {
         &self,
         query: wmall_proto::insight::InsightQuery,
     ) -> Result<Option<String>, ClientError> {
-        match self.read_if_known(Query::Insight(query)).await? {
+        match self.read_if_query_known(Query::Insight(query)).await? {
             Some(QueryReply::Insight(json)) => Ok(Some(json)),
-            Some(_) => Err(unexpected().into()),
+            Some(_) => Err(unexpected_response().into()),
             None => Ok(None),
         }
     }
 
     /// Returns the status of pool moves and mirrors. A cluster of an earlier release reports none.
     pub async fn upkeep(&self) -> Result<Upkeep, ClientError> {
-        match self.read_if_known(Query::Upkeep).await? {
+        match self.read_if_query_known(Query::Upkeep).await? {
             Some(QueryReply::Upkeep(upkeep)) => Ok(upkeep),
-            Some(_) => Err(unexpected().into()),
+            Some(_) => Err(unexpected_response().into()),
             None => Ok(Upkeep::default()),
         }
     }
@@ -56,7 +56,7 @@ impl Client {
                 .read(Query::MovePlan(request.clone(), cursor))
                 .await?
             else {
-                return Err(unexpected().into());
+                return Err(unexpected_response().into());
             };
             plan += page;
             next = after;
@@ -70,11 +70,11 @@ impl Client {
         let command = UserCommand::Upkeep(UpkeepCommand::StartMove(request, plan));
         match self
             .inner
-            .command(|request| MetadataRequest::Administer { request, command })
+            .send_command(|request| MetadataRequest::Administer { request, command })
             .await?
         {
             Response::Job(number) => Ok(number),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -82,7 +82,7 @@ impl Client {
     pub async fn lifecycle(&self, bucket: BucketName) -> Result<Vec<LifecycleRule>, ClientError> {
         match self.inner.read(Query::Lifecycle(bucket)).await? {
             QueryReply::Lifecycle(rules) => Ok(rules),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -97,7 +97,8 @@ impl Client {
         let mut next = Some(Cursor::default());
         while let Some(cursor) = next {
             let query = Query::RulePlan(bucket.clone(), rule.clone().into(), cursor);
-            let Some(QueryReply::RulePlan(page, after)) = self.read_if_known(query).await? else {
+            let Some(QueryReply::RulePlan(page, after)) = self.read_if_query_known(query).await?
+            else {
                 return Ok(None);
             };
 
@@ -118,8 +119,9 @@ impl Client {
         let mut files = Vec::new();
         let mut next = Some(Cursor::default());
         while let Some(cursor) = next
-            && let Some(QueryReply::RemovedFiles(page, after)) =
-                self.read_if_known(Query::RemovedFiles(cursor)).await?
+            && let Some(QueryReply::RemovedFiles(page, after)) = self
+                .read_if_query_known(Query::RemovedFiles(cursor))
+                .await?
         {
             files.extend(page);
             next = after;
@@ -138,8 +140,9 @@ impl Client {
         bucket: BucketName,
         mirror: Option<&str>,
     ) -> Result<u64, ClientError> {
-        let Some(QueryReply::MirrorCoverage(coverage)) =
-            self.read_if_known(Query::MirrorCoverage(bucket)).await?
+        let Some(QueryReply::MirrorCoverage(coverage)) = self
+            .read_if_query_known(Query::MirrorCoverage(bucket))
+            .await?
         else {
             return Ok(0);
         };
@@ -175,19 +178,19 @@ impl Client {
         bucket: BucketName,
         rule: LifecycleRule,
     ) -> Result<(), ClientError> {
-        self.administer(UserCommand::Upkeep(UpkeepCommand::SetRule(bucket, rule)))
+        self.run_admin_command(UserCommand::Upkeep(UpkeepCommand::SetRule(bucket, rule)))
             .await
     }
 
     /// Removes a lifecycle rule.
     pub async fn remove_rule(&self, bucket: BucketName, id: String) -> Result<(), ClientError> {
-        self.administer(UserCommand::Upkeep(UpkeepCommand::RemoveRule(bucket, id)))
+        self.run_admin_command(UserCommand::Upkeep(UpkeepCommand::RemoveRule(bucket, id)))
             .await
     }
 
     /// Removes a pool. Fails with `NotEmpty` while it has chunks, or a bucket, a rule or a job names it.
     pub async fn remove_pool(&self, name: PoolName) -> Result<(), ClientError> {
-        self.administer(UserCommand::Upkeep(UpkeepCommand::RemovePool(name)))
+        self.run_admin_command(UserCommand::Upkeep(UpkeepCommand::RemovePool(name)))
             .await
     }
 
@@ -198,7 +201,7 @@ impl Client {
         name: String,
         report: Option<MirrorReport>,
     ) -> Result<(), ClientError> {
-        self.administer(UserCommand::Upkeep(UpkeepCommand::ReportMirror(
+        self.run_admin_command(UserCommand::Upkeep(UpkeepCommand::ReportMirror(
             bucket, name, report,
         )))
         .await

@@ -21,16 +21,16 @@ use crate::error::ClientError;
 use crate::get::{Source, WantedPiece};
 use crate::grants::{ChunkOrigin, attach_passes};
 use crate::map::SlotTarget;
-use crate::store::{Client, ClientInner, Progress, unexpected};
+use crate::store::{Client, ClientInner, Progress, unexpected_response};
 
 /// Number of chunks verified concurrently.
 const CONCURRENT_CHUNKS: usize = 4;
 /// Timeout for a disk to sign an attestation.
 const ATTEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of times to recheck a chunk whose pieces moved during verification.
-const MAX_MOVES: usize = 4;
+const MAX_RECHECKS_AFTER_MOVE: usize = 4;
 /// Maximum number of problems listed in a report. The counters include all problems.
-const MAX_TROUBLES: usize = 100;
+const MAX_LISTED_PROBLEMS: usize = 100;
 
 /// The result of verifying a file. A piece is one replica or shard of a chunk.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
@@ -100,9 +100,9 @@ impl VerifyReport {
         self.unreadable += other.unreadable;
 
         self.troubles.extend(other.troubles);
-        let surplus = self.troubles.len().saturating_sub(MAX_TROUBLES) as u64;
+        let surplus = self.troubles.len().saturating_sub(MAX_LISTED_PROBLEMS) as u64;
         self.troubles_unlisted += other.troubles_unlisted + surplus;
-        self.troubles.truncate(MAX_TROUBLES);
+        self.troubles.truncate(MAX_LISTED_PROBLEMS);
     }
 }
 
@@ -197,7 +197,7 @@ impl ClientInner {
         deep: bool,
     ) -> Result<VerifyReport, RpcError> {
         let mut view = self.chunk_view(pool, chunk).await?;
-        for _ in 0..MAX_MOVES {
+        for _ in 0..MAX_RECHECKS_AFTER_MOVE {
             let row_version_before = self
                 .map
                 .topology()
@@ -210,7 +210,7 @@ impl ClientInner {
                 return Ok(report);
             }
 
-            self.refresh().await?;
+            self.refresh_map().await?;
             let current_view = self.chunk_view(pool, chunk).await?;
             if row_version_before == Some(current_view.row_version)
                 && current_view.pieces == view.pieces
@@ -405,9 +405,9 @@ impl ClientInner {
                     .await
             }
         };
-        let signed = match self.with_pass(origin, attest).await? {
+        let signed = match self.call_with_read_pass(origin, attest).await? {
             Response::Attested(signed) => signed,
-            _ => return Err(unexpected()),
+            _ => return Err(unexpected_response()),
         };
 
         let disk = topology.disks.get(&slot.disk);
@@ -445,7 +445,7 @@ impl ClientInner {
                     .find(|v| v.pool == pool)
                     .ok_or_else(missing)
             }
-            _ => Err(unexpected()),
+            _ => Err(unexpected_response()),
         }
     }
 }
@@ -520,7 +520,7 @@ mod tests {
         (0..3).for_each(|_| report.add(part.clone()));
         assert_eq!(
             (report.troubles.len(), report.troubles_unlisted),
-            (MAX_TROUBLES, 80)
+            (MAX_LISTED_PROBLEMS, 80)
         );
     }
 

@@ -15,11 +15,14 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use crate::error::ClientError;
 use crate::get::Source;
-use crate::store::{Client, unexpected, versions_unsupported};
+use crate::store::{Client, unexpected_response, versions_unsupported};
 
 impl Client {
     /// Performs a linearizable read, or returns `None` below feature level 7.
-    async fn read_if_supported(&self, query: Query) -> Result<Option<QueryReply>, ClientError> {
+    async fn read_if_versions_supported(
+        &self,
+        query: Query,
+    ) -> Result<Option<QueryReply>, ClientError> {
         Ok(if self.inner.supports_versions().await? {
             Some(self.inner.read(query).await?)
         } else {
@@ -34,7 +37,7 @@ impl Client {
         with_parts: bool,
     ) -> Result<FoundVersion, ClientError> {
         self.inner.ensure_map().await?;
-        let inspecting = async { Ok(self.inner.inspect(wanted, with_parts).await) };
+        let inspecting = async { Ok(self.inner.resolve_version(wanted, with_parts).await) };
         let (storage, found) =
             tokio::try_join!(self.inner.bucket_storage(&wanted.bucket), inspecting)?;
         let Ok(FoundVersion::Object(object, mut info)) = found else {
@@ -43,7 +46,7 @@ impl Client {
 
         let (object, keys) = self
             .inner
-            .unseal(storage, &wanted.bucket, &wanted.name, *object)
+            .decrypt_object_metadata(storage, &wanted.bucket, &wanted.name, *object)
             .await?;
         if let Some(keys) = keys?.filter(|_| !info.properties.parts.is_empty()) {
             info.properties.parts = keys.open(&info.properties.parts)?.into();
@@ -57,7 +60,7 @@ impl Client {
         listing: VersionListing,
     ) -> Result<(Vec<VersionEntry>, bool), ClientError> {
         let Some(QueryReply::Versions(mut entries, more)) = self
-            .read_if_supported(Query::Versions(listing.clone()))
+            .read_if_versions_supported(Query::Versions(listing.clone()))
             .await?
         else {
             let (entries, more) = self
@@ -88,7 +91,7 @@ impl Client {
 
         for entry in &mut entries {
             if let VersionKind::Object { record, etag, .. } = &mut entry.kind {
-                storage.correct_size(&mut record.size);
+                storage.convert_to_plaintext_size(&mut record.size);
                 *etag = etag.take().and_then(|etag| storage.open_etag(etag));
             }
         }
@@ -116,11 +119,11 @@ impl Client {
         let command = NameCommand::Version(version, change);
         match self
             .inner
-            .command(|request| MetadataRequest::Name { request, command })
+            .send_command(|request| MetadataRequest::Name { request, command })
             .await?
         {
             Response::Version(_, outcome) => Ok(outcome),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -129,13 +132,15 @@ impl Client {
         if !self.inner.supports_versions().await? {
             return Err(versions_unsupported().into());
         }
-        self.administer(UserCommand::Configure(bucket, setting))
+        self.run_admin_command(UserCommand::Configure(bucket, setting))
             .await
     }
 
     /// Returns a bucket's versioning.
     pub async fn versioning(&self, bucket: BucketName) -> Result<Versioning, ClientError> {
-        let reply = self.read_if_supported(Query::Versioning(bucket)).await?;
+        let reply = self
+            .read_if_versions_supported(Query::Versioning(bucket))
+            .await?;
         Ok(if let Some(QueryReply::Versioning(versioning)) = reply {
             versioning
         } else {
@@ -151,7 +156,9 @@ impl Client {
 
     /// Returns a bucket's rights. Needs the scope `admin`.
     pub async fn sharing(&self, bucket: BucketName) -> Result<Sharing, ClientError> {
-        let reply = self.read_if_supported(Query::Sharing(bucket)).await?;
+        let reply = self
+            .read_if_versions_supported(Query::Sharing(bucket))
+            .await?;
         Ok(if let Some(QueryReply::Sharing(sharing)) = reply {
             sharing
         } else {
@@ -166,7 +173,7 @@ impl Client {
         kind: Document,
     ) -> Result<Option<String>, ClientError> {
         let reply = self
-            .read_if_supported(Query::Document(bucket, kind))
+            .read_if_versions_supported(Query::Document(bucket, kind))
             .await?;
         Ok(if let Some(QueryReply::Document(text)) = reply {
             text
@@ -184,7 +191,7 @@ impl Client {
         permission: Permission,
     ) -> Result<bool, ClientError> {
         let permits = match self
-            .read_if_supported(Query::Permits(bucket.clone(), name.clone(), permission))
+            .read_if_versions_supported(Query::Permits(bucket.clone(), name.clone(), permission))
             .await
         {
             Ok(None) if permission == Permission::Read => self.is_public(bucket.clone()).await,
@@ -208,7 +215,7 @@ impl Client {
         part: &Part,
     ) -> Result<Manifest, ClientError> {
         match self
-            .read_if_supported(Query::PartFile(bucket, upload, part.number))
+            .read_if_versions_supported(Query::PartFile(bucket, upload, part.number))
             .await?
         {
             Some(QueryReply::File(page)) if page.id == part.file => {
@@ -227,7 +234,7 @@ impl Client {
     pub async fn report_traffic(&self, traffic: Traffic) -> Result<(), ClientError> {
         if self.inner.supports_versions().await? {
             self.inner
-                .ask(MetadataRequest::ReportTraffic(traffic))
+                .call_leader(MetadataRequest::ReportTraffic(traffic))
                 .await?;
         }
         Ok(())
@@ -235,7 +242,7 @@ impl Client {
 
     /// Returns the gateways that should be running, with their traffic.
     pub async fn traffic(&self) -> Result<Vec<GatewayTraffic>, ClientError> {
-        let reply = self.read_if_supported(Query::Traffic).await?;
+        let reply = self.read_if_versions_supported(Query::Traffic).await?;
         Ok(if let Some(QueryReply::Traffic(gateways)) = reply {
             gateways
         } else {

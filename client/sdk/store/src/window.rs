@@ -15,11 +15,11 @@ use wmall_transport::progress::Progress;
 /// The limit on bytes in flight for a node is what it can transfer in this time, at its recently
 /// measured speed.
 const WINDOW_DURATION: Duration = Duration::from_secs(2);
-const INITIAL_BYTES: u64 = 8 << 20;
+const INITIAL_WINDOW_BYTES: u64 = 8 << 20;
 /// Transfers below this size bypass the window, so they never wait behind large transfers.
-const MIN_BYTES: u64 = 512 << 10;
+const MIN_LIMITED_TRANSFER_BYTES: u64 = 512 << 10;
 
-struct Window {
+struct NodeTransferWindow {
     /// Admits waiting transfers in order.
     queue: tokio::sync::Mutex<()>,
     usage: watch::Sender<WindowUsage>,
@@ -34,9 +34,9 @@ struct WindowUsage {
 }
 
 /// Bytes reserved in a window, which are released on drop.
-struct Reservation<'a>(&'a Window, u64);
+struct WindowReservation<'a>(&'a NodeTransferWindow, u64);
 
-impl Drop for Reservation<'_> {
+impl Drop for WindowReservation<'_> {
     fn drop(&mut self) {
         self.0.usage.send_modify(|usage| usage.in_flight -= self.1);
     }
@@ -45,17 +45,17 @@ impl Drop for Reservation<'_> {
 /// One window per data node, for either uploads or downloads. Bounded by the number of nodes in the
 /// cluster map.
 #[derive(Default)]
-pub(crate) struct TransferWindows(Mutex<HashMap<NodeName, Arc<Window>>>);
+pub(crate) struct TransferWindows(Mutex<HashMap<NodeName, Arc<NodeTransferWindow>>>);
 
 impl TransferWindows {
-    fn for_node(&self, node: &NodeName) -> Arc<Window> {
+    fn for_node(&self, node: &NodeName) -> Arc<NodeTransferWindow> {
         let new = || {
             let usage = watch::Sender::new(WindowUsage {
                 in_flight: 0,
-                limit: INITIAL_BYTES,
+                limit: INITIAL_WINDOW_BYTES,
                 completed_bytes: 0,
             });
-            Arc::new(Window {
+            Arc::new(NodeTransferWindow {
                 queue: Default::default(),
                 usage,
                 progress: Progress::default(),
@@ -77,7 +77,7 @@ impl TransferWindows {
         bytes: u64,
         transfer: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        if bytes < MIN_BYTES || target.address.is_loopback() {
+        if bytes < MIN_LIMITED_TRANSFER_BYTES || target.address.is_loopback() {
             return transfer.await;
         }
 
@@ -96,7 +96,7 @@ impl TransferWindows {
         let turn = window.progress.share(waiting).await;
 
         window.usage.send_modify(|usage| usage.in_flight += bytes);
-        let _reserved = Reservation(&window, bytes);
+        let _reserved = WindowReservation(&window, bytes);
         drop(turn);
 
         let started = Instant::now();
@@ -135,13 +135,16 @@ mod tests {
 
         let mut running = Box::pin(windows.run(
             &target,
-            INITIAL_BYTES,
+            INITIAL_WINDOW_BYTES,
             std::future::pending::<Result<(), ()>>(),
         ));
         assert!((&mut running).now_or_never().is_none());
-        assert_eq!([4096, MIN_BYTES].map(passes), [true, false]);
+        assert_eq!(
+            [4096, MIN_LIMITED_TRANSFER_BYTES].map(passes),
+            [true, false]
+        );
 
         drop(running);
-        assert!(passes(2 * INITIAL_BYTES));
+        assert!(passes(2 * INITIAL_WINDOW_BYTES));
     }
 }

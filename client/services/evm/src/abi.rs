@@ -6,7 +6,7 @@ use crate::error::{EvmError, Result};
 
 pub(crate) type Word = [u8; 32];
 
-pub(crate) enum Value {
+pub(crate) enum AbiValue {
     Word(Word),
     /// Bytes or an array: its length, and its content.
     Dynamic(usize, Vec<u8>),
@@ -18,25 +18,25 @@ fn left_padded(bytes: &[u8]) -> Word {
     word
 }
 
-pub(crate) fn uint(number: impl Into<u128>) -> Value {
-    Value::Word(left_padded(&number.into().to_be_bytes()))
+pub(crate) fn uint(number: impl Into<u128>) -> AbiValue {
+    AbiValue::Word(left_padded(&number.into().to_be_bytes()))
 }
 
-pub(crate) fn address(address: EvmAddress) -> Value {
-    Value::Word(left_padded(&address.0))
+pub(crate) fn address(address: EvmAddress) -> AbiValue {
+    AbiValue::Word(left_padded(&address.0))
 }
 
-pub(crate) fn bytes(bytes: Vec<u8>) -> Value {
-    Value::Dynamic(bytes.len(), bytes)
+pub(crate) fn bytes(bytes: Vec<u8>) -> AbiValue {
+    AbiValue::Dynamic(bytes.len(), bytes)
 }
 
-pub(crate) fn encode(values: &[Value]) -> Vec<u8> {
+pub(crate) fn encode(values: &[AbiValue]) -> Vec<u8> {
     let mut head = Vec::new();
     let mut tail = Vec::new();
     for value in values {
         match value {
-            Value::Word(word) => head.extend(word),
-            Value::Dynamic(length, content) => {
+            AbiValue::Word(word) => head.extend(word),
+            AbiValue::Dynamic(length, content) => {
                 head.extend(left_padded(&(32 * values.len() + tail.len()).to_be_bytes()));
                 tail.extend(left_padded(&length.to_be_bytes()).iter().chain(content));
                 tail.resize(tail.len().next_multiple_of(32), 0);
@@ -48,13 +48,13 @@ pub(crate) fn encode(values: &[Value]) -> Vec<u8> {
 }
 
 /// Encodes a call of a function such as `minted(bytes32)`.
-pub(crate) fn call(signature: &str, values: &[Value]) -> Vec<u8> {
+pub(crate) fn encode_call(signature: &str, values: &[AbiValue]) -> Vec<u8> {
     [&keccak(signature.as_bytes())[..4], &encode(values)].concat()
 }
 
 /// Splits a call's output into `N` words. Any other number of words means that the expected
 /// contract is missing.
-pub(crate) fn words<const N: usize>(output: &[u8]) -> Result<[Word; N]> {
+pub(crate) fn decode_words<const N: usize>(output: &[u8]) -> Result<[Word; N]> {
     output
         .as_chunks()
         .0

@@ -240,13 +240,20 @@ impl Daemon {
 
         supervisor::ready();
         shutdown
-            .or(async { tokio::join!(working, relaying, self.report(&health), watching) })
+            .or(async {
+                tokio::join!(
+                    working,
+                    relaying,
+                    self.run_health_report_loop(&health),
+                    watching
+                )
+            })
             .await;
         Ok(())
     }
 
     /// Tells the ledger whether the daemon is healthy, for `wmall health`.
-    async fn report(&self, health: &DaemonHealth) {
+    async fn run_health_report_loop(&self, health: &DaemonHealth) {
         let _ = health
             .tasks
             .subscribe()

@@ -37,7 +37,7 @@ pub enum Revert {
 
 impl Revert {
     /// Identifies the error by the selector at the start of the revert data.
-    pub(crate) fn of(data: &[u8]) -> Self {
+    pub(crate) fn from_revert_data(data: &[u8]) -> Self {
         let known = [
             ("Paused()", Self::Paused),
             ("Expired()", Self::Expired),
@@ -140,11 +140,11 @@ pub(crate) fn invalid(why: impl ToString) -> EvmError {
 pub(crate) struct Problems(pub(crate) Vec<String>);
 
 impl Problems {
-    const MAX: usize = 16;
+    const MAX_RECORDED: usize = 16;
 
     pub(crate) fn add(&mut self, problem: impl ToString) {
         self.0
-            .extend((self.0.len() < Self::MAX).then(|| problem.to_string()));
+            .extend((self.0.len() < Self::MAX_RECORDED).then(|| problem.to_string()));
     }
 
     /// Returns the value of `result`, or records its error as a problem of `item`.

@@ -12,10 +12,10 @@ use wmall_client::ChainClient;
 use wmall_ledger::{Position, Table, is_reserved};
 
 use crate::error::{EvmError, Problems, Result, Revert, invalid};
-use crate::ledger::{not_found, query_work, submit, vault_of};
+use crate::ledger::{not_found, query_varying_validator, submit, vault_of};
 use crate::node::{At, Block};
 use crate::queue::{Cursor, Queue};
-use crate::vault::{VaultContract, pay_call, payout_id};
+use crate::vault::{VaultContract, encode_pay_call, payout_id};
 use crate::wallet::Wallet;
 
 /// Maximum number of withdrawals that one pass pays, so that deposits are not starved.
@@ -23,7 +23,7 @@ const MAX_WITHDRAWALS_PER_PASS: usize = 16;
 const MAX_LISTED_WITHDRAWALS: usize = 2048;
 /// Maximum number of unfinalized deposits that are subtracted from the vault's balance in the
 /// solvency check.
-const MAX_UNCREDITED: usize = 64;
+const MAX_UNFINALIZED_DEPOSITS_CHECKED: usize = 64;
 
 pub(crate) struct Gateway<'a> {
     chain: &'a ChainClient,
@@ -116,7 +116,9 @@ impl<'a> Gateway<'a> {
             self.process_withdrawals(owed, problems).await?;
         }
 
-        let balance = self.backing(final_deposits).await?;
+        let balance = self
+            .balance_without_unfinalized_deposits(final_deposits)
+            .await?;
         let books = self
             .chain
             .latest_entry(&GATEWAYS, &Position(self.vault.member.into()))
@@ -129,10 +131,10 @@ impl<'a> Gateway<'a> {
 
     /// Returns the vault's balance minus the deposits that are not final, whose POINT has not been
     /// minted yet.
-    async fn backing(&self, final_deposits: u64) -> Result<u64> {
+    async fn balance_without_unfinalized_deposits(&self, final_deposits: u64) -> Result<u64> {
         let latest = self.contract.status(At::Latest).await?;
         let mut balance = latest.balance;
-        for number in (final_deposits..latest.deposits).take(MAX_UNCREDITED) {
+        for number in (final_deposits..latest.deposits).take(MAX_UNFINALIZED_DEPOSITS_CHECKED) {
             // A reorganisation can remove the deposit meanwhile.
             let units = self
                 .contract
@@ -176,7 +178,7 @@ impl<'a> Gateway<'a> {
         Ok(())
     }
 
-    async fn pay(&self, withdrawal: u64, call: Vec<u8>) -> Result<()> {
+    async fn send_payout(&self, withdrawal: u64, call: Vec<u8>) -> Result<()> {
         let mined = match self.wallet.send(Some(self.vault.address), call).await {
             Err(EvmError::Reverted(Revert::AlreadyDone)) => return Ok(()),
             sent => sent?,
@@ -206,7 +208,10 @@ impl<'a> Gateway<'a> {
                 continue;
             };
 
-            match self.pay(payout.id, pay_call(id, to, payout.units)).await {
+            match self
+                .send_payout(payout.id, encode_pay_call(id, to, payout.units))
+                .await
+            {
                 Ok(()) => {}
                 Err(why) if is_payment_specific(&why) => {
                     owed += payout.units;
@@ -239,7 +244,7 @@ impl<'a> Gateway<'a> {
         let mut all = Vec::<Withdrawal>::new();
         while all.len() < MAX_LISTED_WITHDRAWALS {
             let from = all.last().map_or(0, |last| last.id.saturating_add(1));
-            let page: Vec<Withdrawal> = query_work(
+            let page: Vec<Withdrawal> = query_varying_validator(
                 self.chain,
                 queries::Withdrawals {
                     gateway: self.vault.gateway,
@@ -294,7 +299,7 @@ impl<'a> Gateway<'a> {
                 }
                 PayoutDecision::Pay { calldata } => {
                     submit(self.chain, self.key, Act::Pay { withdrawal: id }.body()).await?;
-                    self.pay(id, calldata).await?;
+                    self.send_payout(id, calldata).await?;
                     paid += 1;
                 }
             }
@@ -320,10 +325,10 @@ impl<'a> Gateway<'a> {
         let Some(to) = payee_in(reference).filter(|_| status.check(*units).is_ok()) else {
             return Ok(PayoutDecision::Decline);
         };
-        let call = pay_call(payout_id(holder, *units, reference), to, *units);
+        let call = encode_pay_call(payout_id(holder, *units, reference), to, *units);
         match self
             .wallet
-            .draft(Some(self.vault.address), call.clone())
+            .prepare_transaction(Some(self.vault.address), call.clone())
             .await
         {
             Ok(_) if status.balance < owed.saturating_add(*units) => {

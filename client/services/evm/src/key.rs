@@ -24,7 +24,7 @@ fn address_of(key: &VerifyingKey) -> EvmAddress {
 
 /// Recovers the signer's address. Returns `None` unless the signature has the canonical form that
 /// the token contract accepts.
-pub(crate) fn recover(digest: &[u8; 32], signature: &[u8]) -> Option<EvmAddress> {
+pub(crate) fn recover_signer_address(digest: &[u8; 32], signature: &[u8]) -> Option<EvmAddress> {
     let (id, pair) = signature.split_last()?;
     let id = RecoveryId::from_byte(id.checked_sub(RECOVERY_OFFSET).filter(|id| *id < 2)?)?;
     let pair = Signature::from_slice(pair)
@@ -37,7 +37,7 @@ pub(crate) fn recover(digest: &[u8; 32], signature: &[u8]) -> Option<EvmAddress>
 }
 
 impl EvmKey {
-    fn of(secret: [u8; 32]) -> Result<Self> {
+    fn from_secret(secret: [u8; 32]) -> Result<Self> {
         SigningKey::from_slice(&secret)
             .map(Self)
             .map_err(|_| invalid("these digits are not a secp256k1 key"))
@@ -45,14 +45,14 @@ impl EvmKey {
 
     /// Generates a random key.
     pub fn generate() -> Result<Self> {
-        Self::of(wmall_runtime::random::bytes())
+        Self::from_secret(wmall_runtime::random::bytes())
     }
 
     /// Reads a key file. Rejects a file that other users can access.
     pub fn load(file: &Path) -> Result<Self> {
         let why =
             "this is not an EVM key file; `wmall evm key import` creates one from a wallet's key";
-        Self::of(read_secret(file, KEY_FILE_HEADER, why).map_err(invalid)?)
+        Self::from_secret(read_secret(file, KEY_FILE_HEADER, why).map_err(invalid)?)
     }
 
     /// Writes the key to a new file with mode 0600.
@@ -82,7 +82,7 @@ impl std::str::FromStr for EvmKey {
             .to_ascii_lowercase()
             .trim_start_matches("0x")
             .parse::<Hex>();
-        Self::of(
+        Self::from_secret(
             secret
                 .map_err(|_| invalid("an EVM secret key is 64 hexadecimal digits"))?
                 .0,
@@ -103,12 +103,15 @@ mod tests {
         );
 
         let signature = key.sign(&[7; 32]);
-        assert_eq!(recover(&[7; 32], &signature), Some(key.address()));
+        assert_eq!(
+            recover_signer_address(&[7; 32], &signature),
+            Some(key.address())
+        );
 
         let pair = Signature::from_slice(&signature[..64]).unwrap();
         let mirrored = Signature::from_scalars(pair.r(), -pair.s()).unwrap();
         assert_eq!(
-            recover(
+            recover_signer_address(
                 &[7; 32],
                 &[&mirrored.to_bytes()[..], &[55 - signature[64]]].concat()
             ),

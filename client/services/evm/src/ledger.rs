@@ -15,7 +15,7 @@ use wmall_runtime::clock::now_ms;
 use crate::error::{EvmError, Result};
 
 /// The most pages of open transfers that one pass reads.
-const MAX_PAGES: usize = 512;
+const MAX_TRANSFER_PAGES_PER_PASS: usize = 512;
 
 pub(crate) fn not_found(why: &str) -> EvmError {
     ChainError::NotFound(why.into()).into()
@@ -47,7 +47,7 @@ pub async fn vault_of(chain: &ChainClient, gateway: &AccountId) -> Result<Vault>
 
 /// Runs an unverified query, such as one for open transfers. One call in four goes to a random
 /// validator, so that the nearest validator cannot stall the daemon for long by omitting items.
-pub(crate) async fn query_work<Q: TypedQuery>(
+pub(crate) async fn query_varying_validator<Q: TypedQuery>(
     chain: &ChainClient,
     query: Q,
 ) -> Result<Q::Response> {
@@ -76,16 +76,16 @@ pub(crate) async fn query_work<Q: TypedQuery>(
 }
 
 pub(crate) async fn votes(chain: &ChainClient, matter: Matter) -> Result<Vec<Vote>> {
-    query_work(chain, queries::EvmVotes { matter }).await
+    query_varying_validator(chain, queries::EvmVotes { matter }).await
 }
 
 pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransfer>> {
     let mut all = Vec::<OpenTransfer>::new();
-    for pages in 1..=MAX_PAGES {
+    for pages in 1..=MAX_TRANSFER_PAGES_PER_PASS {
         let from = all
             .last()
             .map_or(0, |last| last.transfer.number.saturating_add(1));
-        all.extend(query_work(chain, queries::EvmTransfers { from }).await?);
+        all.extend(query_varying_validator(chain, queries::EvmTransfers { from }).await?);
         if all.len() != pages * MAX_ATTESTATIONS {
             break;
         }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use wmall_chain_runtime::evm::{Mandate, Outbound, Token, Vote, keccak, quorum};
 
-use crate::abi::Value::{self, Word};
+use crate::abi::AbiValue::{self, Word};
 use crate::abi::{address, encode, uint};
-use crate::key::recover;
+use crate::key::recover_signer_address;
 
 /// A message that the committee signs for the token contract.
 #[derive(Debug, Clone, Copy)]
@@ -27,11 +27,11 @@ pub enum Message<'a> {
     Resume { committee: u64, pause: u64 },
 }
 
-fn string_hash(text: &str) -> Value {
+fn string_hash(text: &str) -> AbiValue {
     Word(keccak(text.as_bytes()))
 }
 
-pub(crate) fn signer_words(mandate: &Mandate) -> Vec<u8> {
+pub(crate) fn encode_signer_addresses(mandate: &Mandate) -> Vec<u8> {
     encode(&Vec::from_iter(
         mandate.signers.iter().map(|signer| address(signer.address)),
     ))
@@ -72,7 +72,7 @@ impl Message<'_> {
                 ),
                 Word(ledger),
                 uint(mandate.number),
-                Word(keccak(&signer_words(mandate))),
+                Word(keccak(&encode_signer_addresses(mandate))),
                 uint(mandate.daily_limit),
                 uint(mandate.minimum),
                 uint(deadline_s),
@@ -109,7 +109,8 @@ pub(crate) fn valid_signatures<'a>(
 ) -> Vec<&'a [u8]> {
     let signatures = votes.iter().filter_map(|vote| vote.attestation.signature());
     let authors = BTreeMap::from_iter(
-        signatures.filter_map(|signature| Some((recover(digest, signature)?, signature))),
+        signatures
+            .filter_map(|signature| Some((recover_signer_address(digest, signature)?, signature))),
     );
     mandate
         .signers
@@ -119,7 +120,11 @@ pub(crate) fn valid_signatures<'a>(
 }
 
 /// Concatenates a quorum of valid signatures, or returns `None` if there are too few.
-pub(crate) fn certificate(digest: &[u8; 32], mandate: &Mandate, votes: &[Vote]) -> Option<Vec<u8>> {
+pub(crate) fn quorum_signatures(
+    digest: &[u8; 32],
+    mandate: &Mandate,
+    votes: &[Vote],
+) -> Option<Vec<u8>> {
     Some(
         valid_signatures(digest, mandate, votes)
             .get(..quorum(mandate.signers.len()))?

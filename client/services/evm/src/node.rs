@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use wmall_chain_api::Hex;
 use wmall_chain_runtime::evm::{EvmAddress, keccak};
 
-use crate::abi::{Word, to_number, words};
+use crate::abi::{Word, decode_words, to_number};
 use crate::error::{EvmError, Result, Revert, invalid};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-const MAX_RESPONSE: usize = 8 << 20;
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
 /// The JSON-RPC error code of a reverted call.
-const REVERTED: i64 = 3;
+const REVERTED_ERROR_CODE: i64 = 3;
 
 /// A client of an EVM node.
 #[derive(Clone)]
@@ -77,7 +77,7 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     format!("0x{}", HEX.encode(bytes))
 }
 
-fn digits(value: &Value) -> Result<&str> {
+fn strip_hex_prefix(value: &Value) -> Result<&str> {
     value
         .as_str()
         .and_then(|text| text.strip_prefix("0x"))
@@ -85,7 +85,7 @@ fn digits(value: &Value) -> Result<&str> {
 }
 
 fn parse_bytes(value: &Value) -> Result<Vec<u8>> {
-    HEX.decode(digits(value)?.as_bytes())
+    HEX.decode(strip_hex_prefix(value)?.as_bytes())
         .map_err(|_| malformed())
 }
 
@@ -98,7 +98,7 @@ fn parse_address(value: &Value) -> Option<EvmAddress> {
 }
 
 fn parse_quantity<T: TryFrom<u128>>(value: &Value) -> Result<T> {
-    u128::from_str_radix(digits(value)?, 16)
+    u128::from_str_radix(strip_hex_prefix(value)?, 16)
         .ok()
         .and_then(|number| number.try_into().ok())
         .ok_or_else(malformed)
@@ -156,7 +156,7 @@ impl Node {
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
             body.extend(chunk);
-            if body.len() > MAX_RESPONSE {
+            if body.len() > MAX_RESPONSE_BYTES {
                 return Err(EvmError::Unreachable("its response exceeds 8 MiB".into()));
             }
         }
@@ -164,8 +164,10 @@ impl Node {
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
         let error = &body["error"];
         match (error["code"].as_i64(), parse_bytes(&error["data"])) {
-            (Some(_), Ok(data)) if !data.is_empty() => Err(EvmError::Reverted(Revert::of(&data))),
-            (Some(REVERTED), _) => Err(EvmError::Reverted(Revert::Other)),
+            (Some(_), Ok(data)) if !data.is_empty() => {
+                Err(EvmError::Reverted(Revert::from_revert_data(&data)))
+            }
+            (Some(REVERTED_ERROR_CODE), _) => Err(EvmError::Reverted(Revert::Other)),
             (Some(_), _) => Err(EvmError::Rejected(format!(
                 "{:.200}",
                 error["message"].as_str().unwrap_or_default()
@@ -240,7 +242,7 @@ impl Node {
     }
 
     /// Calls a read-only contract function that returns `N` words.
-    pub(crate) async fn view<const N: usize>(
+    pub(crate) async fn call_view_function<const N: usize>(
         &self,
         contract: EvmAddress,
         call: Vec<u8>,
@@ -251,7 +253,7 @@ impl Node {
             At::Finalized => json!("finalized"),
             At::Hash(hash) => json!({ "blockHash": hex(&hash), "requireCanonical": true }),
         };
-        words(&parse_bytes(
+        decode_words(&parse_bytes(
             &self
                 .request(
                     "eth_call",
@@ -283,7 +285,7 @@ impl Node {
         }))
     }
 
-    pub(crate) async fn input_of(&self, hash: Hex) -> Result<Vec<u8>> {
+    pub(crate) async fn transaction_input(&self, hash: Hex) -> Result<Vec<u8>> {
         parse_bytes(
             &self
                 .request("eth_getTransactionByHash", json!([hex(&hash.0)]))

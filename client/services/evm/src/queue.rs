@@ -12,7 +12,7 @@ use wmall_runtime::folder::write_durably;
 use crate::error::{Result, invalid};
 
 const FILE: &str = "queue.json";
-const MAX_OPEN: usize = 256;
+const MAX_UNFINISHED_ITEMS: usize = 256;
 
 /// The gateway's progress through one queue.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// Moves `next` towards `length`, the queue's length, and adds each item passed to the
-    /// unfinished items, up to `MAX_OPEN`. Returns all unfinished items.
+    /// unfinished items, up to `MAX_UNFINISHED_ITEMS`. Returns all unfinished items.
     pub(crate) fn advance(&mut self, length: u64) -> BTreeSet<u64> {
         while self.next < length && self.has_room() {
             self.open.insert(self.next);
@@ -35,7 +35,7 @@ impl Cursor {
     }
 
     pub(crate) fn has_room(&self) -> bool {
-        self.open.len() < MAX_OPEN
+        self.open.len() < MAX_UNFINISHED_ITEMS
     }
 }
 

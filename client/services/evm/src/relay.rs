@@ -8,7 +8,7 @@ use wmall_ledger::TransactionId;
 
 use crate::error::{EvmError, Problems, Result, Revert};
 use crate::ledger::{bridge, open_transfers, votes};
-use crate::messages::{Message, certificate, valid_signatures};
+use crate::messages::{Message, quorum_signatures, valid_signatures};
 use crate::node::At;
 use crate::token::TokenContract;
 use crate::wallet::Wallet;
@@ -70,7 +70,7 @@ pub async fn relay(
     {
         let votes = votes(chain, Matter::Handover).await?;
         if let [Some(old), Some(new)] = [mandate, next].map(|signing_mandate| {
-            certificate(
+            quorum_signatures(
                 &digest(Message::Handover {
                     mandate: next,
                     deadline_s,
@@ -93,7 +93,7 @@ pub async fn relay(
             pause: status.pauses,
         });
         if let Some(signatures) =
-            certificate(&message, mandate, &votes(chain, Matter::Resumption).await?)
+            quorum_signatures(&message, mandate, &votes(chain, Matter::Resumption).await?)
         {
             token.resume(wallet, signatures).await?;
             status.is_paused = false;
@@ -118,7 +118,7 @@ pub async fn relay(
             transfer,
         });
         let Some(signatures) = is_open
-            .then(|| certificate(&message, mandate, votes))
+            .then(|| quorum_signatures(&message, mandate, votes))
             .flatten()
         else {
             done.waiting += 1;

@@ -57,7 +57,7 @@ impl Signer<'_> {
             .any(|vote| is_own(vote) && vote.attestation.agrees_with(attestation))
     }
 
-    async fn unless_voted(
+    async fn attestation_if_not_yet_voted(
         &self,
         attestation: Attestation,
         mandate: &Mandate,
@@ -108,11 +108,11 @@ impl Signer<'_> {
             );
             // Endorse only with the EVM key that the mandate lists. An unusable endorsement would
             // prevent the council from correcting the appointment.
-            self.unless_voted(Attestation::Endorse { signature }, own)
+            self.attestation_if_not_yet_voted(Attestation::Endorse { signature }, own)
                 .await?
                 .filter(|_| own.signers.contains(&self.signatory()))
         } else if next.has(&self.key.account()) {
-            self.unless_voted(
+            self.attestation_if_not_yet_voted(
                 Attestation::Installed {
                     token: bridge.token,
                     mandate: next.clone(),
@@ -191,7 +191,7 @@ impl Signer<'_> {
         for number in (view.bridge.next_burn..view.status.burns).take(MAX_ATTESTATIONS) {
             let (to, units) = view.token.burnt(number, view.block.at).await?;
             if let Some(attestation) = self
-                .unless_voted(Attestation::Burnt { number, to, units }, mandate)
+                .attestation_if_not_yet_voted(Attestation::Burnt { number, to, units }, mandate)
                 .await?
                 && self.chain.table_entry(&BURNS, &number).await?.is_none()
             {
@@ -201,7 +201,7 @@ impl Signer<'_> {
         self.attest(all).await
     }
 
-    async fn diagnose(
+    async fn check_bridge_health(
         &self,
         BridgeSnapshot {
             bridge,
@@ -275,7 +275,7 @@ impl Signer<'_> {
             problems.ok_or_record("burns", self.attest_burns(&view, own).await);
         }
 
-        self.diagnose(&view, problems)
+        self.check_bridge_health(&view, problems)
             .await
             .map(|()| view.block.number)
     }

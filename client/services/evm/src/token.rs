@@ -7,10 +7,10 @@ use wmall_chain_runtime::evm::{Bridge, EvmAddress, Mandate, Outbound, Token};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, TransactionId};
 
-use crate::abi::Value::{self, Word};
-use crate::abi::{address, bytes, call, encode, to_number, uint};
+use crate::abi::AbiValue::{self, Word};
+use crate::abi::{address, bytes, encode, encode_call, to_number, uint};
 use crate::error::{EvmError, Result, invalid};
-use crate::messages::signer_words;
+use crate::messages::encode_signer_addresses;
 use crate::node::{At, Mined, Node};
 use crate::wallet::Wallet;
 
@@ -52,14 +52,14 @@ impl TokenStatus {
     }
 }
 
-fn signers(mandate: &Mandate) -> Value {
-    Value::Dynamic(mandate.signers.len(), signer_words(mandate))
+fn signers_argument(mandate: &Mandate) -> AbiValue {
+    AbiValue::Dynamic(mandate.signers.len(), encode_signer_addresses(mandate))
 }
 
 fn creation_code(ledger: [u8; 32], mandate: &Mandate) -> Vec<u8> {
     let arguments = encode(&[
         Word(ledger),
-        signers(mandate),
+        signers_argument(mandate),
         uint(mandate.daily_limit),
         uint(mandate.minimum),
     ]);
@@ -102,7 +102,7 @@ impl<'a> TokenContract<'a> {
             .await?
             .and_then(|mined| mined.created)
             .ok_or(EvmError::NoContract)?;
-        if node.input_of(hash).await? != creation_code(ledger, mandate) {
+        if node.transaction_input(hash).await? != creation_code(ledger, mandate) {
             return Err(invalid(
                 "the token was deployed with other code, signers or limits, or for another ledger",
             ));
@@ -119,7 +119,7 @@ impl<'a> TokenContract<'a> {
     pub async fn status(&self, at: At) -> Result<TokenStatus> {
         let words = self
             .node
-            .view(self.address, call("status()", &[]), at)
+            .call_view_function(self.address, encode_call("status()", &[]), at)
             .await?;
         let [committee, _, paused, pauses, burns, minted, supply] = words.map(to_number);
         Ok(TokenStatus {
@@ -137,7 +137,11 @@ impl<'a> TokenContract<'a> {
     pub async fn is_minted(&self, id: TransactionId, at: At) -> Result<bool> {
         Ok(self
             .node
-            .view(self.address, call("minted(bytes32)", &[Word(id.0)]), at)
+            .call_view_function(
+                self.address,
+                encode_call("minted(bytes32)", &[Word(id.0)]),
+                at,
+            )
             .await?
             != [[0; 32]])
     }
@@ -146,7 +150,11 @@ impl<'a> TokenContract<'a> {
     pub async fn burnt(&self, number: u64, at: At) -> Result<(AccountId, u64)> {
         let [to, units] = self
             .node
-            .view(self.address, call("burns(uint256)", &[uint(number)]), at)
+            .call_view_function(
+                self.address,
+                encode_call("burns(uint256)", &[uint(number)]),
+                at,
+            )
             .await?;
         Ok((AccountId(to), to_number(units)))
     }
@@ -157,11 +165,11 @@ impl<'a> TokenContract<'a> {
         mined.first_event_argument(self.address, "Burnt(uint256,bytes32,uint64)")
     }
 
-    async fn send(&self, wallet: &Wallet, function: &str, arguments: &[Value]) -> Result<Mined> {
+    async fn send(&self, wallet: &Wallet, function: &str, arguments: &[AbiValue]) -> Result<Mined> {
         // Check that the contract exists, because a call to an address without code would succeed.
         self.status(At::Latest).await?;
         wallet
-            .send(Some(self.address), call(function, arguments))
+            .send(Some(self.address), encode_call(function, arguments))
             .await
     }
 
@@ -218,7 +226,7 @@ impl<'a> TokenContract<'a> {
         new: Vec<u8>,
     ) -> Result<Mined> {
         let arguments = [
-            signers(next),
+            signers_argument(next),
             uint(next.daily_limit),
             uint(next.minimum),
             uint(deadline_s),

@@ -9,8 +9,8 @@ use wmall_chain_runtime::show_trimmed;
 use wmall_ledger::AccountId;
 use wmall_ledger::json::Decimal;
 
-use crate::abi::Value::Word;
-use crate::abi::{address, call, encode, to_address, to_number, uint};
+use crate::abi::AbiValue::Word;
+use crate::abi::{address, encode, encode_call, to_address, to_number, uint};
 use crate::error::{EvmError, Result, Revert, invalid};
 use crate::node::{At, Mined, Node};
 use crate::wallet::Wallet;
@@ -74,8 +74,8 @@ pub fn payout_id(holder: &AccountId, units: u64, reference: &str) -> Hex {
     ))
 }
 
-pub(crate) fn pay_call(id: Hex, to: EvmAddress, units: u64) -> Vec<u8> {
-    call(
+pub(crate) fn encode_pay_call(id: Hex, to: EvmAddress, units: u64) -> Vec<u8> {
+    encode_call(
         "pay(bytes32,address,uint64)",
         &[Word(id.0), address(to), uint(units)],
     )
@@ -85,7 +85,7 @@ pub(crate) fn pay_call(id: Hex, to: EvmAddress, units: u64) -> Vec<u8> {
 /// the coin's base units.
 async fn price_decimals(node: &Node, coin: EvmAddress) -> Result<u8> {
     match node
-        .view(coin, call("decimals()", &[]), At::Latest)
+        .call_view_function(coin, encode_call("decimals()", &[]), At::Latest)
         .await?
         .map(to_number)
     {
@@ -114,7 +114,7 @@ impl<'a> VaultContract<'a> {
     pub async fn open(node: &'a Node, vault: &Vault) -> Result<Self> {
         node.check_chain(vault.evm_chain).await?;
         match node
-            .view(vault.address, call("gateway()", &[]), At::Latest)
+            .call_view_function(vault.address, encode_call("gateway()", &[]), At::Latest)
             .await?
             == [vault.gateway.0]
         {
@@ -178,7 +178,7 @@ impl<'a> VaultContract<'a> {
     pub async fn status(&self, at: At) -> Result<VaultStatus> {
         let [gateway, coin, rate, operator, numbers @ ..] = self
             .node
-            .view::<8>(self.address, call("status()", &[]), at)
+            .call_view_function::<8>(self.address, encode_call("status()", &[]), at)
             .await?;
         let [daily_limit, minimum, deposits, balance] = numbers.map(to_number);
         let coin = to_address(coin);
@@ -201,14 +201,18 @@ impl<'a> VaultContract<'a> {
     pub async fn is_paid(&self, id: Hex, at: At) -> Result<bool> {
         Ok(self
             .node
-            .view(self.address, call("paid(bytes32)", &[Word(id.0)]), at)
+            .call_view_function(
+                self.address,
+                encode_call("paid(bytes32)", &[Word(id.0)]),
+                at,
+            )
             .await?
             != [[0; 32]])
     }
 
     pub(crate) async fn payout_count(&self) -> Result<u64> {
         self.node
-            .view(self.address, call("payouts()", &[]), At::Latest)
+            .call_view_function(self.address, encode_call("payouts()", &[]), At::Latest)
             .await
             .map(|[count]| to_number(count))
     }
@@ -217,7 +221,11 @@ impl<'a> VaultContract<'a> {
     pub async fn deposited(&self, number: u64, at: At) -> Result<(AccountId, u64)> {
         let [to, units] = self
             .node
-            .view(self.address, call("deposits(uint256)", &[uint(number)]), at)
+            .call_view_function(
+                self.address,
+                encode_call("deposits(uint256)", &[uint(number)]),
+                at,
+            )
             .await?;
         Ok((AccountId(to), to_number(units)))
     }
@@ -238,9 +246,9 @@ impl<'a> VaultContract<'a> {
         let own = || address(wallet.key.address());
         let [balance] = self
             .node
-            .view(
+            .call_view_function(
                 status.coin,
-                call("balanceOf(address)", &[own()]),
+                encode_call("balanceOf(address)", &[own()]),
                 At::Latest,
             )
             .await?;
@@ -251,18 +259,23 @@ impl<'a> VaultContract<'a> {
         let approve = |amount: u128| {
             wallet.send(
                 Some(status.coin),
-                call(
+                encode_call(
                     "approve(address,uint256)",
                     &[address(self.address), uint(amount)],
                 ),
             )
         };
-        let allowance = call(
+        let allowance = encode_call(
             "allowance(address,address)",
             &[own(), address(self.address)],
         );
         // Some coins require an allowance to be reset to zero before it is changed.
-        if self.node.view(status.coin, allowance, At::Latest).await? != [[0; 32]] {
+        if self
+            .node
+            .call_view_function(status.coin, allowance, At::Latest)
+            .await?
+            != [[0; 32]]
+        {
             approve(0).await?;
         }
         approve(amount).await?;
@@ -270,7 +283,7 @@ impl<'a> VaultContract<'a> {
         wallet
             .send(
                 Some(self.address),
-                call("deposit(bytes32,uint64)", &[Word(to.0), uint(units)]),
+                encode_call("deposit(bytes32,uint64)", &[Word(to.0), uint(units)]),
             )
             .await
     }

@@ -45,7 +45,7 @@ pub(crate) struct UnsignedTransaction {
 }
 
 impl UnsignedTransaction {
-    fn signed(&self, key: &EvmKey) -> Vec<u8> {
+    fn sign_and_encode(&self, key: &EvmKey) -> Vec<u8> {
         let to = self.to.as_ref().map_or(&[][..], |to| &to.0);
         let no_accesses = Vec::<u64>::new();
         let fields: [&dyn Encodable; 9] = [
@@ -125,7 +125,7 @@ impl Wallet {
     }
 
     /// Checks that a transaction would succeed now, and that the key can pay for it.
-    pub(crate) async fn draft(
+    pub(crate) async fn prepare_transaction(
         &self,
         to: Option<EvmAddress>,
         data: Vec<u8>,
@@ -210,13 +210,13 @@ impl Wallet {
     /// Sends a call, or creates a contract if `to` is `None`, and waits until the transaction is
     /// mined.
     pub async fn send(&self, to: Option<EvmAddress>, data: Vec<u8>) -> Result<Mined> {
-        let mut draft = self.draft(to, data).await?;
+        let mut draft = self.prepare_transaction(to, data).await?;
         let nonce = draft.nonce;
         let started = Instant::now();
         let mut versions = Vec::new();
 
         loop {
-            let signed = draft.signed(&self.key);
+            let signed = draft.sign_and_encode(&self.key);
             match self
                 .node
                 .request("eth_sendRawTransaction", json!([hex(&signed)]))

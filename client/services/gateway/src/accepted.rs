@@ -28,10 +28,10 @@ const LISTING_PARAMETERS: NameList = "continuation-token delimiter encoding-type
                         max-uploads prefix start-after upload-id-marker uploads version-id-marker versions";
 /// Standard HTTP headers that make a write partial or conditional. They are not implemented, so a
 /// write that has one is rejected.
-const RESTRICTIONS: [&str; 2] = ["content-range", "if-unmodified-since"];
+const UNSUPPORTED_WRITE_HEADERS: [&str; 2] = ["content-range", "if-unmodified-since"];
 
 /// Returns an operation's own parameters and headers.
-fn accepted(operation: &str) -> (NameList, &'static [NameList]) {
+fn accepted_parameters_and_headers(operation: &str) -> (NameList, &'static [NameList]) {
     match operation {
         "CreateBucket" => ("", &["bucket-object-lock-enabled object-ownership"]),
         "ListBuckets" => ("bucket-region continuation-token max-buckets prefix", &[]),
@@ -100,8 +100,12 @@ pub(crate) fn is_listed_in(names: NameList, name: &str) -> bool {
 }
 
 /// Rejects a request that has a query parameter or a header that `operation` does not accept.
-pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
-    let (parameters, own_headers) = accepted(operation);
+pub(crate) fn check_parameters_and_headers(
+    operation: &str,
+    uri: &Uri,
+    headers: &HeaderMap,
+) -> S3Result {
+    let (parameters, own_headers) = accepted_parameters_and_headers(operation);
     let is_read = operation.starts_with("Get") || parameters == LISTING_PARAMETERS;
     let unknown = |kind: &str, name: &str| {
         Err(s3_error!(
@@ -137,7 +141,7 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
                 .iter()
                 .chain(&[COMMON_HEADERS, OBJECT_HEADERS])
                 .any(|names| is_listed_in(names, rest)),
-            None => is_read || !RESTRICTIONS.contains(&name),
+            None => is_read || !UNSUPPORTED_WRITE_HEADERS.contains(&name),
         };
         if !is_accepted {
             return unknown("header", name);

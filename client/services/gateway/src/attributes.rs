@@ -22,16 +22,16 @@ pub(crate) const CONTENT_HEADERS: [&str; 6] = [
     "expires",
 ];
 
-pub(crate) fn time(ms: u64) -> SystemTime {
+pub(crate) fn system_time_from_ms(ms: u64) -> SystemTime {
     UNIX_EPOCH + Duration::from_millis(ms)
 }
 
-pub(crate) fn etag(stored: Option<String>, file: FileId) -> String {
+pub(crate) fn etag_or_default(stored: Option<String>, file: FileId) -> String {
     stored.unwrap_or_else(|| Attributes::default_etag(file))
 }
 
 pub(crate) fn etag_of(attributes: Option<&Attributes>, file: FileId) -> String {
-    etag(attributes.map(|attributes| attributes.etag.clone()), file)
+    etag_or_default(attributes.map(|attributes| attributes.etag.clone()), file)
 }
 
 /// Collects the content headers and the user metadata of a request.
@@ -75,16 +75,19 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Attributes> {
     })
 }
 
-pub(crate) fn get(attributes: &Attributes, name: &str) -> Option<String> {
+pub(crate) fn stored_header(attributes: &Attributes, name: &str) -> Option<String> {
     attributes
         .header(name)
         .map(|value| String::from_utf8_lossy(value).into())
 }
 
 pub(crate) fn checksum(attributes: &Attributes) -> Option<NamedChecksum> {
-    ALGORITHMS
-        .into_iter()
-        .find_map(|name| Some((name, get(attributes, &format!("{CHECKSUM_PREFIX}{name}"))?)))
+    ALGORITHMS.into_iter().find_map(|name| {
+        Some((
+            name,
+            stored_header(attributes, &format!("{CHECKSUM_PREFIX}{name}"))?,
+        ))
+    })
 }
 
 pub(crate) fn add_checksum(attributes: &mut Attributes, sum: Option<NamedChecksum>) {

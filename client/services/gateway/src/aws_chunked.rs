@@ -13,9 +13,9 @@ use crate::conditions::header;
 
 const MAX_SIGNED_CHUNK: u64 = 16 << 20;
 /// Maximum length of the line that precedes a chunk, in bytes.
-const MAX_HEADER: usize = 256;
+const MAX_CHUNK_HEADER_BYTES: usize = 256;
 /// Frames of a signed chunk below this size are merged, because `s3s` stores each frame separately.
-const MIN_FRAME: usize = 4 << 10;
+const MIN_FRAME_BYTES: usize = 4 << 10;
 
 pub(crate) fn is_chunked(headers: &HeaderMap) -> bool {
     header(headers, "x-amz-content-sha256").is_some_and(|value| value.starts_with("STREAMING-"))
@@ -54,7 +54,7 @@ impl ChunkFramer {
         }
     }
 
-    pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
+    pub(crate) fn from_headers(headers: &HeaderMap) -> Option<Self> {
         let left = header(headers, "x-amz-decoded-content-length")
             .and_then(|length| length.parse().ok())
             .unwrap_or(0);
@@ -75,7 +75,7 @@ impl ChunkFramer {
             match &mut self.state {
                 ParserState::Header(line) => {
                     line.push(bytes.split_to(1)[0]);
-                    if line.ends_with(b"\n") || line.len() > MAX_HEADER {
+                    if line.ends_with(b"\n") || line.len() > MAX_CHUNK_HEADER_BYTES {
                         let line = std::mem::take(line);
                         self.state = self.parse_header(&line)?;
                         split.extend(
@@ -106,11 +106,12 @@ impl ChunkFramer {
 
         if !self.is_signed {
             out.extend(split);
-        } else if self.gathered.is_empty() && original.len() >= MIN_FRAME {
+        } else if self.gathered.is_empty() && original.len() >= MIN_FRAME_BYTES {
             out.push_back(original);
         } else {
             self.gathered.extend_from_slice(&original);
-            if self.gathered.len() >= MIN_FRAME || !matches!(self.state, ParserState::Data(_)) {
+            if self.gathered.len() >= MIN_FRAME_BYTES || !matches!(self.state, ParserState::Data(_))
+            {
                 out.push_back(std::mem::take(&mut self.gathered).into());
             }
         }

@@ -17,9 +17,9 @@ use crate::config::{ConfigFile, Limits};
 use crate::memory::{MemoryBudget, MemoryShare};
 
 /// A caller may use this much time's worth of its rate limit at once without being delayed.
-const BURST: Duration = Duration::from_secs(1);
+const BURST_ALLOWANCE: Duration = Duration::from_secs(1);
 /// How long a request may be delayed to keep its caller within its rate. Stock clients give up after a few rejections.
-const MAX_DELAY: Duration = Duration::from_secs(2);
+const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(2);
 /// When this many callers are tracked, those without a running request are removed. The number
 /// exceeds the connection limit, so some are always idle.
 const MAX_CALLERS: usize = 16_384;
@@ -57,7 +57,7 @@ impl RateLimiter {
         let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
         let next =
             now.max(*paid_at) + Duration::from_secs_f64(amount as f64 / self.per_second as f64);
-        Some((next - now).saturating_sub(BURST))
+        Some((next - now).saturating_sub(BURST_ALLOWANCE))
             .filter(|wait| *wait <= max_wait)
             .inspect(|_| *paid_at = next)
     }
@@ -73,7 +73,7 @@ pub(crate) struct Caller {
 
 impl Caller {
     /// Returns the most bytes that a transfer should pass to [`Self::pace`] at once.
-    pub(crate) fn pacing_step(&self) -> usize {
+    pub(crate) fn max_bytes_per_pace(&self) -> usize {
         if self.bytes.per_second == 0 {
             usize::MAX
         } else {
@@ -91,7 +91,7 @@ impl Caller {
         };
         let wait = self
             .bytes
-            .charge(bytes as u64, crate::memory::RESUME_WAIT)
+            .charge(bytes as u64, crate::memory::RUNNING_TRANSFER_TIMEOUT)
             .ok_or_else(too_many)?;
 
         if !wait.is_zero() {
@@ -102,7 +102,7 @@ impl Caller {
 }
 
 #[derive(PartialEq, Eq, Hash)]
-enum Identity {
+enum CallerIdentity {
     Key(KeyId),
     Address(IpAddr),
 }
@@ -113,7 +113,7 @@ pub(crate) struct Callers {
     max_running: usize,
     proxies: Vec<IpNet>,
     has_tls: bool,
-    known: Mutex<HashMap<Identity, Arc<Caller>>>,
+    known: Mutex<HashMap<CallerIdentity, Arc<Caller>>>,
 }
 
 impl Callers {
@@ -158,15 +158,15 @@ impl Callers {
         }
     }
 
-    fn caller(&self, key: Option<KeyId>, address: IpAddr) -> Arc<Caller> {
+    fn get_or_create_caller(&self, key: Option<KeyId>, address: IpAddr) -> Arc<Caller> {
         let identity = match (key, address) {
-            (Some(key), _) => Identity::Key(key),
+            (Some(key), _) => CallerIdentity::Key(key),
             // An IPv6 subscriber gets a whole /64 network, so all addresses in it count as one
             // caller.
             (None, IpAddr::V6(address)) => {
-                Identity::Address(Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into())
+                CallerIdentity::Address(Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into())
             }
-            (None, address) => Identity::Address(address),
+            (None, address) => CallerIdentity::Address(address),
         };
         let limit = if key.is_some() {
             self.limits.key
@@ -181,7 +181,7 @@ impl Callers {
 
         let caller = known.entry(identity).or_insert_with(|| {
             Arc::new(Caller {
-                memory: self.memory.share(key.is_none()),
+                memory: self.memory.new_caller_share(key.is_none()),
                 running: Semaphore::new(self.max_running).into(),
                 requests: RateLimiter::new(limit.requests),
                 bytes: RateLimiter::new(limit.bytes),
@@ -196,7 +196,7 @@ impl Callers {
         key: Option<KeyId>,
         address: IpAddr,
     ) -> S3Result<(Arc<Caller>, OwnedSemaphorePermit)> {
-        let caller = self.caller(key, address);
+        let caller = self.get_or_create_caller(key, address);
         let Ok(running) = caller.running.clone().try_acquire_owned() else {
             return Err(s3_error!(
                 SlowDown,
@@ -205,7 +205,7 @@ impl Callers {
             ));
         };
 
-        let Some(delay) = caller.requests.charge(1, MAX_DELAY) else {
+        let Some(delay) = caller.requests.charge(1, MAX_THROTTLE_DELAY) else {
             return Err(s3_error!(
                 SlowDown,
                 "a caller is limited to {} requests per second",

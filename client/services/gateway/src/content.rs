@@ -21,7 +21,7 @@ use wmall_transport::progress::Progress;
 
 use crate::callers::Caller;
 use crate::error::IntoS3;
-use crate::memory::{self, Lease, RESUME_WAIT};
+use crate::memory::{self, Lease, RUNNING_TRANSFER_TIMEOUT};
 
 /// How long a download waits while its chunk makes no progress. It is shorter than the read timeouts of S3 clients, so that
 /// they get a status code.
@@ -30,12 +30,12 @@ const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// bypass the access checks of the data nodes.
 const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Bytes that one download reads ahead. It is the largest chunk size.
-const WINDOW_BYTES: u64 = 16 << 20;
+const READ_AHEAD_BYTES: u64 = 16 << 20;
 const MAX_TRACKED_READS: usize = 16_384;
-const MAX_WINDOW_CHUNKS: u64 = 16;
+const MAX_READ_AHEAD_CHUNKS: u64 = 16;
 /// A range of up to this many bytes is read as individual leaves of a chunk's hash tree, which
 /// avoids fetching the whole chunk.
-const MAX_LEAF_RANGE: u64 = 2 * LEAF as u64;
+const MAX_LEAF_READ_BYTES: u64 = 2 * LEAF as u64;
 
 /// Received buffers are merged if their average length is below this size, because each buffer
 /// costs a write.
@@ -44,7 +44,7 @@ const MIN_BUFFER_BYTES: usize = 16 << 10;
 /// The bytes of a chunk or leaf, as a sequence of buffers.
 type Buffers = Arc<[Bytes]>;
 
-fn length(buffers: &[Bytes]) -> usize {
+fn total_length(buffers: &[Bytes]) -> usize {
     buffers.iter().map(Bytes::len).sum()
 }
 
@@ -60,8 +60,8 @@ fn slice_buffers(buffers: &[Bytes], mut range: Range<usize>) -> Vec<Bytes> {
 
 /// Prepares a chunk for the cache by merging small buffers. A short chunk is always copied, because
 /// its buffer may hold other chunks.
-fn compact(buffers: Vec<Bytes>) -> Buffers {
-    if length(&buffers) < MIN_BUFFER_BYTES * buffers.len().max(64) {
+fn merge_small_buffers(buffers: Vec<Bytes>) -> Buffers {
+    if total_length(&buffers) < MIN_BUFFER_BYTES * buffers.len().max(64) {
         [buffers.concat().into()].into()
     } else {
         buffers.into()
@@ -85,7 +85,7 @@ struct SizeWeighter;
 
 impl Weighter<CacheKey, Buffers> for SizeWeighter {
     fn weight(&self, _: &CacheKey, buffers: &Buffers) -> u64 {
-        length(buffers) as u64 + 200
+        total_length(buffers) as u64 + 200
     }
 }
 
@@ -95,7 +95,7 @@ impl Weighter<CacheKey, Buffers> for SizeWeighter {
     clippy::expect_used,
     reason = "the options are constant, apart from the capacities"
 )]
-fn cache(bytes: u64) -> Cache<CacheKey, Buffers, SizeWeighter> {
+fn new_chunk_cache(bytes: u64) -> Cache<CacheKey, Buffers, SizeWeighter> {
     let options = OptionsBuilder::new()
         .shards(1)
         .estimated_items_capacity((bytes >> 16).max(1) as usize)
@@ -135,7 +135,7 @@ type ChunkRead = Either<Vec<Bytes>, (Progress, AbortOnDropHandle<Result<Vec<Byte
 
 /// Where the memory for the current chunk of a download comes from.
 #[derive(Clone, Copy)]
-pub(crate) enum Budget {
+pub(crate) enum MemorySource {
     /// The download waits for memory from the shared budget.
     Shared,
     /// The caller has reserved the memory in advance. Callers that hold memory while they wait for
@@ -161,7 +161,7 @@ struct Download {
     remaining_chunks: Range<usize>,
     /// The reads that have been started, in order, each with its memory.
     read_ahead: VecDeque<(ChunkRead, Option<Lease>)>,
-    budget: Budget,
+    budget: MemorySource,
     /// How long the next chunk may wait for memory.
     memory_wait: Duration,
 }
@@ -179,13 +179,13 @@ impl Download {
         };
 
         // A server-side copy sends no bytes to the client, so it is not rate-limited.
-        if matches!(self.budget, Budget::Reserved) {
+        if matches!(self.budget, MemorySource::Reserved) {
             return Ok(Some(bytes));
         }
 
-        if bytes.len() > self.caller.pacing_step() {
+        if bytes.len() > self.caller.max_bytes_per_pace() {
             self.ready
-                .push_front(bytes.split_off(self.caller.pacing_step()));
+                .push_front(bytes.split_off(self.caller.max_bytes_per_pace()));
         }
         self.caller.pace(bytes.len()).await?;
         Ok(Some(bytes))
@@ -209,15 +209,17 @@ impl Download {
             self.access_checked_at = Instant::now();
         }
 
-        let window =
-            (WINDOW_BYTES / u64::from(self.file.chunk_size())).clamp(1, MAX_WINDOW_CHUNKS) as usize;
+        let window = (READ_AHEAD_BYTES / u64::from(self.file.chunk_size()))
+            .clamp(1, MAX_READ_AHEAD_CHUNKS) as usize;
         while !self.remaining_chunks.is_empty() && self.read_ahead.len() < window {
             let memory = &self.caller.memory;
             let length = self.file.chunk_length(self.remaining_chunks.start);
             // Only the current chunk waits for memory. Reading ahead uses spare memory.
             let lease = match (self.read_ahead.is_empty(), self.budget) {
-                (true, Budget::Shared) => Some(memory.take(length.into(), self.memory_wait).await?),
-                (true, Budget::Reserved) => None,
+                (true, MemorySource::Shared) => {
+                    Some(memory.take(length.into(), self.memory_wait).await?)
+                }
+                (true, MemorySource::Reserved) => None,
                 (false, _) => match memory.try_take_spare(length.into()) {
                     None => break,
                     lease => lease,
@@ -228,7 +230,7 @@ impl Download {
             self.remaining_chunks.start += 1;
         }
 
-        self.memory_wait = RESUME_WAIT;
+        self.memory_wait = RUNNING_TRANSFER_TIMEOUT;
         let Some((part, mut lease)) = self.read_ahead.pop_front() else {
             return Ok(());
         };
@@ -255,8 +257,8 @@ impl Download {
             }
         }
 
-        let bytes = length(&buffers) as u64;
-        if bytes <= MAX_LEAF_RANGE && self.file.size() > MAX_LEAF_RANGE {
+        let bytes = total_length(&buffers) as u64;
+        if bytes <= MAX_LEAF_READ_BYTES && self.file.size() > MAX_LEAF_READ_BYTES {
             // A slice would keep its whole buffer in memory.
             buffers = vec![buffers.concat().into()];
             lease.iter_mut().for_each(|lease| _ = lease.resize(bytes));
@@ -293,8 +295,8 @@ impl Download {
             return Either::Left(slice_buffers(&chunk, within));
         }
 
-        let by_leaves = self.range.end - self.range.start <= MAX_LEAF_RANGE
-            && u64::from(length) > 2 * MAX_LEAF_RANGE;
+        let by_leaves = self.range.end - self.range.start <= MAX_LEAF_READ_BYTES
+            && u64::from(length) > 2 * MAX_LEAF_READ_BYTES;
         let Ok(progress) = content.reads.get_or_insert_with(&id, || {
             Ok::<_, std::convert::Infallible>(Progress::default())
         });
@@ -311,7 +313,7 @@ impl Download {
 
                 let reading = progress
                     .track(client.read_chunk_parts(pool, &file, number))
-                    .map(|read| read.map(compact));
+                    .map(|read| read.map(merge_small_buffers));
                 Ok(slice_buffers(
                     &content
                         .cache
@@ -325,7 +327,7 @@ impl Download {
 }
 
 /// Makes a response body from a stream. An error aborts the response.
-pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
+pub(crate) fn body_from_stream<E: std::error::Error + Send + Sync + 'static>(
     parts: impl futures_util::Stream<Item = Result<Bytes, E>> + Send + 'static,
 ) -> s3s::Body {
     // `s3s` needs a stream that is `Sync`.
@@ -342,7 +344,7 @@ pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
 impl ContentCache {
     pub(crate) fn new(bytes: u64) -> Self {
         Self {
-            cache: cache(bytes),
+            cache: new_chunk_cache(bytes),
             reads: Cache::new(MAX_TRACKED_READS),
         }
     }
@@ -355,7 +357,7 @@ impl ContentCache {
         caller: &Arc<Caller>,
         SourceFile { file, pool, keys }: SourceFile,
         range: Range<u64>,
-        budget: Budget,
+        budget: MemorySource,
     ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
         let opener =
             keys.map(|keys| content_size(file.size()).map(|size| keys.opener(size, range.clone())));
@@ -382,7 +384,7 @@ impl ContentCache {
             remaining_chunks: numbers,
             read_ahead: VecDeque::new(),
             budget,
-            memory_wait: memory::WAIT,
+            memory_wait: memory::NEW_REQUEST_TIMEOUT,
         };
 
         let next = async |mut download: Box<Download>| {
@@ -439,7 +441,7 @@ mod tests {
 
     #[test]
     fn full_cache_keeps_latest_chunks() {
-        let cache = cache(64 << 20);
+        let cache = new_chunk_cache(64 << 20);
         let chunk = Bytes::from(vec![0; 4 << 20]);
         let key = |number: u8| (ChunkId([number; 32]), None);
 

@@ -19,10 +19,10 @@ use wmall_proto::{BucketName, ObjectName};
 
 use crate::callers::{Caller, Callers, Origin};
 use crate::config::ConfigFile;
-use crate::content::{Budget, ContentCache, SourceFile};
+use crate::content::{ContentCache, MemorySource, SourceFile};
 use crate::cors::Cors;
 use crate::error::{IntoS3, delete_marker_error, refine_not_found};
-use crate::hosts::Hosts;
+use crate::hosts::BucketResolver;
 use crate::memory::{self, Lease};
 use crate::objects::{ManifestCache, Object};
 use crate::observe::Observer;
@@ -35,7 +35,7 @@ pub(crate) struct Gateway {
     pub(crate) callers: Callers,
     pub(crate) cors: Cors,
     pub(crate) region: String,
-    pub(crate) hosts: Hosts,
+    pub(crate) hosts: BucketResolver,
     pub(crate) observer: Observer,
     /// Whether the metadata nodes reject the certificate of this gateway.
     pub(crate) is_rejected: AtomicBool,
@@ -54,7 +54,7 @@ impl Gateway {
             sessions: Sessions::new(store),
             callers: Callers::new(config, connections),
             cors: Cors::new(),
-            hosts: Hosts::new(config.domain.as_ref().map(ToString::to_string)),
+            hosts: BucketResolver::new(config.domain.as_ref().map(ToString::to_string)),
             region: config.region.clone(),
             observer,
             is_rejected: AtomicBool::new(false),
@@ -63,7 +63,7 @@ impl Gateway {
 }
 
 /// The state of one request. It lives until the last byte of the response is sent.
-pub(crate) struct Call {
+pub(crate) struct RequestContext {
     pub(crate) gateway: Arc<Gateway>,
     pub(crate) session: OnceLock<Arc<Session>>,
     /// Why the request body was rejected. `s3s` would report it as an internal error.
@@ -80,7 +80,7 @@ pub(crate) struct Call {
     memory: Mutex<Vec<Lease>>,
 }
 
-impl Call {
+impl RequestContext {
     pub(crate) fn new(gateway: Arc<Gateway>, origin: Origin) -> Arc<Self> {
         Arc::new(Self {
             gateway,
@@ -95,7 +95,7 @@ impl Call {
         })
     }
 
-    pub(crate) fn of(extensions: &Extensions) -> S3Result<Arc<Self>> {
+    pub(crate) fn from_extensions(extensions: &Extensions) -> S3Result<Arc<Self>> {
         extensions
             .get()
             .cloned()
@@ -103,7 +103,10 @@ impl Call {
     }
 
     /// Records the key whose signature `s3s` has verified, if any, and applies the caller's limits.
-    pub(crate) async fn sign_in(&self, credentials: Option<&Credentials>) -> S3Result {
+    pub(crate) async fn identify_and_admit_caller(
+        &self,
+        credentials: Option<&Credentials>,
+    ) -> S3Result {
         if let Some(credentials) = credentials {
             let _ = self
                 .session
@@ -152,9 +155,9 @@ impl Call {
     }
 
     /// Returns the URL under which the caller reaches an object.
-    pub(crate) fn location(&self, headers: &HeaderMap, bucket: &str, key: &str) -> String {
+    pub(crate) fn object_url(&self, headers: &HeaderMap, bucket: &str, key: &str) -> String {
         let host = crate::conditions::header(headers, "host").unwrap_or_default();
-        let path = if self.gateway.hosts.bucket(host).is_some() {
+        let path = if self.gateway.hosts.bucket_in_host(host).is_some() {
             key.into()
         } else {
             format!("{bucket}/{key}")
@@ -173,16 +176,16 @@ impl Call {
 
     /// Rejects a request that has a parameter or header unknown to `operation`, or whose host and
     /// path name different buckets. Serving it could do something that the client did not intend.
-    pub(crate) async fn check_understood(
+    pub(crate) async fn check_unambiguous(
         &self,
         operation: &str,
         uri: &Uri,
         headers: &HeaderMap,
     ) -> S3Result {
-        crate::accepted::check(operation, uri, headers)?;
+        crate::accepted::check_parameters_and_headers(operation, uri, headers)?;
         self.gateway
             .hosts
-            .check(&self.gateway.sessions.anonymous, headers, uri.path())
+            .check_host_matches_path(&self.gateway.sessions.anonymous, headers, uri.path())
             .await
     }
 
@@ -194,7 +197,7 @@ impl Call {
     }
 
     /// Looks up a version of an object. A delete marker is an error.
-    pub(crate) async fn version(
+    pub(crate) async fn look_up_version(
         &self,
         wanted: &VersionRef,
         with_parts: bool,
@@ -212,7 +215,11 @@ impl Call {
     }
 
     /// Looks up a version of an object, with its complete manifest and its decryption keys, if any.
-    pub(crate) async fn object(&self, wanted: &VersionRef, with_parts: bool) -> S3Result<Object> {
+    pub(crate) async fn look_up_object(
+        &self,
+        wanted: &VersionRef,
+        with_parts: bool,
+    ) -> S3Result<Object> {
         let (
             ResolvedObject {
                 record,
@@ -221,7 +228,7 @@ impl Call {
                 attributes,
             },
             info,
-        ) = self.version(wanted, with_parts).await?;
+        ) = self.look_up_version(wanted, with_parts).await?;
 
         let keys = self
             .client()
@@ -233,7 +240,7 @@ impl Call {
         let manifest = self
             .gateway
             .manifests
-            .complete(self.client(), &self.caller()?.memory, file, pool)
+            .get_or_load(self.client(), &self.caller()?.memory, file, pool)
             .await?;
 
         Ok(Object {
@@ -251,7 +258,7 @@ impl Call {
         &self,
         file: SourceFile,
         range: Range<u64>,
-        budget: Budget,
+        budget: MemorySource,
     ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
         self.gateway
             .content
@@ -259,8 +266,12 @@ impl Call {
     }
 
     /// Takes `bytes` from the memory budget until the response is sent.
-    pub(crate) async fn reserve(&self, bytes: u64) -> S3Result {
-        let lease = self.caller()?.memory.take(bytes, memory::WAIT).await?;
+    pub(crate) async fn reserve_memory(&self, bytes: u64) -> S3Result {
+        let lease = self
+            .caller()?
+            .memory
+            .take(bytes, memory::NEW_REQUEST_TIMEOUT)
+            .await?;
         self.memory
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -15,15 +15,15 @@ use crate::attributes::append_header;
 use crate::conditions::header;
 use crate::error::IntoS3;
 
-const TTL: Duration = Duration::from_secs(1);
-const MAX_BUCKETS: usize = 256;
+const RULE_CACHE_TTL: Duration = Duration::from_secs(1);
+const MAX_CACHED_BUCKETS: usize = 256;
 /// Maximum concurrent lookups, so that invented bucket names cannot flood the metadata nodes.
 const MAX_LOOKUPS: usize = 8;
 const LOOKUP_WAIT: Duration = Duration::from_secs(10);
 const MAX_RULES: usize = 100;
-pub(crate) const REQUEST_METHOD: &str = "access-control-request-method";
+pub(crate) const REQUEST_METHOD_HEADER: &str = "access-control-request-method";
 
-pub(crate) fn check(rules: &[CORSRule]) -> S3Result {
+pub(crate) fn check_rules(rules: &[CORSRule]) -> S3Result {
     if !(1..=MAX_RULES).contains(&rules.len()) {
         return Err(s3_error!(
             InvalidRequest,
@@ -138,7 +138,7 @@ pub(crate) struct Cors {
 impl Cors {
     pub(crate) fn new() -> Self {
         Self {
-            known: Cache::new(MAX_BUCKETS),
+            known: Cache::new(MAX_CACHED_BUCKETS),
             lookups: tokio::sync::Semaphore::new(MAX_LOOKUPS),
         }
     }
@@ -165,7 +165,7 @@ impl Cors {
         let cached = || {
             self.known
                 .get(&bucket)
-                .filter(|(at, _)| at.elapsed() < TTL)
+                .filter(|(at, _)| at.elapsed() < RULE_CACHE_TTL)
                 .map(|(_, rules)| rules)
         };
 
@@ -198,7 +198,7 @@ impl Cors {
             None => Box::pin(loading).await?,
         };
 
-        let method = header(request_headers, REQUEST_METHOD).unwrap_or(method.as_str());
+        let method = header(request_headers, REQUEST_METHOD_HEADER).unwrap_or(method.as_str());
         Ok(response_headers(
             &rules,
             origin,

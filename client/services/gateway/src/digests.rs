@@ -16,7 +16,7 @@ pub(crate) const ALGORITHMS: [&str; 5] = ["crc32", "crc32c", "crc64nvme", "sha1"
 /// An algorithm's name in lower case, and a checksum in base64.
 pub(crate) type NamedChecksum = (&'static str, String);
 
-pub(crate) fn algorithm(name: &str) -> S3Result<&'static str> {
+pub(crate) fn parse_algorithm(name: &str) -> S3Result<&'static str> {
     let known = ALGORITHMS
         .into_iter()
         .find(|known| known.eq_ignore_ascii_case(name));
@@ -69,7 +69,7 @@ impl Digests {
         };
 
         let trailer = header(headers, "x-amz-trailer")
-            .map(|name| algorithm(name.to_lowercase().trim_start_matches(CHECKSUM_PREFIX)))
+            .map(|name| parse_algorithm(name.to_lowercase().trim_start_matches(CHECKSUM_PREFIX)))
             .transpose()?;
         let given: Vec<_> = ALGORITHMS
             .into_iter()
@@ -149,7 +149,11 @@ impl Digests {
 /// Computes the checksum of a multipart object from the checksum and size of each part. If `full`
 /// is set, the result is the checksum of the whole content, which is possible only for a CRC.
 /// Otherwise it is the checksum of the parts' checksums.
-pub(crate) fn combine(algorithm: &str, full: bool, parts: &[(Vec<u8>, u64)]) -> Option<String> {
+pub(crate) fn combine_part_checksums(
+    algorithm: &str,
+    full: bool,
+    parts: &[(Vec<u8>, u64)],
+) -> Option<String> {
     if !full {
         let mut hasher = hasher(Some(algorithm));
         parts.iter().for_each(|(sum, _)| hasher.update(sum));
@@ -193,7 +197,10 @@ mod tests {
                 )
             });
 
-            assert_eq!(combine(name, true, &parts), Some(sum("onethree")));
+            assert_eq!(
+                combine_part_checksums(name, true, &parts),
+                Some(sum("onethree"))
+            );
         }
     }
 }

@@ -138,7 +138,7 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
 }
 
 /// Adds the region and the request id to the XML of an error, and a message where `s3s` gives none.
-pub(crate) fn annotate(xml: &str, request_id: &str, region: &str) -> String {
+pub(crate) fn annotate_error_xml(xml: &str, request_id: &str, region: &str) -> String {
     const MESSAGES: [(&str, &str); 4] = [
         (
             "SignatureDoesNotMatch",

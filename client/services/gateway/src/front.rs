@@ -17,10 +17,10 @@ use s3s::{Body, S3Result, StdError, s3_error};
 use tokio_util::sync::CancellationToken;
 
 use crate::attributes::append_header;
-use crate::context::{Call, Gateway};
-use crate::guard::{self, Signed};
+use crate::context::{Gateway, RequestContext};
+use crate::guard::{self, SignatureKind};
 use crate::hosts::CID_BUCKET;
-use crate::observe::Access;
+use crate::observe::AccessLogEntry;
 use crate::query::Query;
 use crate::read::{ReadRequest, ReadRoute};
 use crate::request_body::BodyKind;
@@ -78,7 +78,7 @@ impl Frontend {
         activity: Arc<ConnectionActivity>,
     ) -> Result<Response<ResponseBody>, Infallible> {
         activity.busy.store(true, Relaxed);
-        let call = Call::new(
+        let call = RequestContext::new(
             self.gateway.clone(),
             self.gateway.callers.origin(from, request.headers()),
         );
@@ -104,7 +104,7 @@ impl Frontend {
             .bucket_and_key(request.headers(), request.uri().path());
 
         let admitted = if sending.method == Method::OPTIONS {
-            call.sign_in(None).await
+            call.identify_and_admit_caller(None).await
         } else {
             Ok(())
         };
@@ -178,7 +178,7 @@ impl Frontend {
     async fn serve(
         self: Arc<Self>,
         request: Request<Incoming>,
-        call: Arc<Call>,
+        call: Arc<RequestContext>,
         id: String,
     ) -> Response<Body> {
         build_response(&call, &id, self.dispatch(request, &call).await)
@@ -187,7 +187,7 @@ impl Frontend {
     async fn dispatch(
         &self,
         request: Request<Incoming>,
-        call: &Arc<Call>,
+        call: &Arc<RequestContext>,
     ) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
         let query = Query::parse(head.uri.query().unwrap_or_default());
@@ -211,8 +211,8 @@ impl Frontend {
         // `guard::check` must run first, because it adds headers against which the body is checked.
         // Its error is returned only after the body has been wrapped, because the wrapper reads and
         // discards the body of a rejected request.
-        let signed = guard::check(&mut head.headers, &query, &self.gateway.region);
-        let body = request_body::bounded(body, &head.headers, &content, call.clone())?;
+        let signed = guard::check_request(&mut head.headers, &query, &self.gateway.region);
+        let body = request_body::wrap_with_checks(body, &head.headers, &content, call.clone())?;
         if self.gateway.is_rejected.load(Relaxed) {
             return Err(crate::error::gateway_rejected());
         }
@@ -229,14 +229,15 @@ impl Frontend {
             ));
         }
 
-        if signed == Signed::V2 {
+        if signed == SignatureKind::V2 {
             Box::pin(signature_v2::verify(call, &mut head, &query)).await?;
         }
 
         let wants_attributes = query.get("attributes").is_some();
         if matches!(head.method, Method::GET | Method::HEAD)
-            && let Some(read) =
-                key.and_then(|key| ReadRequest::of(bucket, key, query, signed != Signed::Not))
+            && let Some(read) = key.and_then(|key| {
+                ReadRequest::if_object_or_index(bucket, key, query, signed != SignatureKind::Not)
+            })
         {
             head.extensions.insert(read);
         }
@@ -260,7 +261,11 @@ impl Frontend {
 
 /// Builds the response for a result, and records its status. An error in the request body overrides
 /// the result.
-fn build_response(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Response<Body> {
+fn build_response(
+    call: &RequestContext,
+    id: &str,
+    result: S3Result<Response<Body>>,
+) -> Response<Body> {
     let result = call
         .body_error
         .lock()
@@ -277,15 +282,19 @@ fn build_response(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Re
 
     let status = *call.status.get_or_init(|| response.status().as_u16());
     if let Some(xml) = response.body().bytes().filter(|_| status >= 400) {
-        *response.body_mut() =
-            crate::error::annotate(&String::from_utf8_lossy(&xml), id, &call.gateway.region).into();
+        *response.body_mut() = crate::error::annotate_error_xml(
+            &String::from_utf8_lossy(&xml),
+            id,
+            &call.gateway.region,
+        )
+        .into();
     }
     response
 }
 
 fn preflight(request_headers: &HeaderMap, allowed: Option<HeaderMap>) -> S3Result<Response<Body>> {
     if !request_headers.contains_key("origin")
-        || !request_headers.contains_key(cors::REQUEST_METHOD)
+        || !request_headers.contains_key(cors::REQUEST_METHOD_HEADER)
     {
         return Err(s3_error!(
             InvalidRequest,
@@ -306,7 +315,7 @@ fn preflight(request_headers: &HeaderMap, allowed: Option<HeaderMap>) -> S3Resul
 /// A response body. It exists from the start of the request, holds the request's memory, and logs the request when it is dropped.
 pub(crate) struct ResponseBody {
     body: Body,
-    call: Arc<Call>,
+    call: Arc<RequestContext>,
     activity: Arc<ConnectionActivity>,
     id: String,
     method: Method,
@@ -353,7 +362,7 @@ impl Drop for ResponseBody {
 
         self.activity.busy.store(false, Relaxed);
         let took = self.started.elapsed();
-        let access = Access {
+        let access = AccessLogEntry {
             at_ms: wmall_runtime::clock::now_ms(),
             id: std::mem::take(&mut self.id),
             from: self.call.origin.address,

@@ -12,7 +12,7 @@ use crate::query::Query;
 
 /// Maximum size of all request headers, in bytes.
 const MAX_HEADER_BYTES: usize = 32 << 10;
-const ALGORITHM: &str = "AWS4-HMAC-SHA256 ";
+const V4_AUTHORIZATION_PREFIX: &str = "AWS4-HMAC-SHA256 ";
 /// The `x-amz-*` query parameters that belong to the signature, or do not affect what is stored.
 const NON_HEADER_PARAMETERS: [&str; 11] = [
     "algorithm",
@@ -43,23 +43,27 @@ pub(crate) const UNSUPPORTED_HEADERS: [(&str, &str); 7] = [
 
 /// How a request claims to be signed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Signed {
+pub(crate) enum SignatureKind {
     Not,
     V2,
     V4,
 }
 
 /// Checks a request, and adds the headers that an SDK has moved into the query of a presigned URL.
-pub(crate) fn check(headers: &mut HeaderMap, query: &Query, region: &str) -> S3Result<Signed> {
+pub(crate) fn check_request(
+    headers: &mut HeaderMap,
+    query: &Query,
+    region: &str,
+) -> S3Result<SignatureKind> {
     let is_v2 = query.get("Signature").is_some()
         || header(headers, "authorization").is_some_and(|value| value.starts_with("AWS "));
     let signed = match is_v2 {
-        true => Signed::V2,
-        false if check_signature(headers, query, region)? => Signed::V4,
-        false => Signed::Not,
+        true => SignatureKind::V2,
+        false if check_signature(headers, query, region)? => SignatureKind::V4,
+        false => SignatureKind::Not,
     };
 
-    if signed != Signed::Not {
+    if signed != SignatureKind::Not {
         copy_query_to_headers(headers, query)?;
     }
     check_features(headers).map(|()| signed)
@@ -106,7 +110,7 @@ fn copy_query_to_headers(headers: &mut HeaderMap, query: &Query) -> S3Result {
 /// has one. `s3s` verifies the signature itself later.
 fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result<bool> {
     let authorization = header(headers, "authorization");
-    if authorization.is_some_and(|value| !value.starts_with(ALGORITHM)) {
+    if authorization.is_some_and(|value| !value.starts_with(V4_AUTHORIZATION_PREFIX)) {
         return Err(s3_error!(
             InvalidRequest,
             "only the signatures AWS4-HMAC-SHA256 and V2 are supported"
@@ -135,7 +139,7 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
             // Accept only one strict format of the `Authorization` header. Otherwise `s3s` might
             // parse a different list of signed headers from it than the one checked here.
             let fields: Vec<&str> = value
-                .trim_start_matches(ALGORITHM)
+                .trim_start_matches(V4_AUTHORIZATION_PREFIX)
                 .split(',')
                 .map(str::trim_start)
                 .collect();
@@ -228,7 +232,7 @@ pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
                 );
             }
             (_, Some("mode" | "type" | "algorithm")) => {}
-            (_, Some(name)) => _ = digests::algorithm(name)?,
+            (_, Some(name)) => _ = digests::parse_algorithm(name)?,
             _ => UNSUPPORTED_HEADERS
                 .iter()
                 .filter(|(prefix, _)| name.starts_with(prefix))
@@ -247,7 +251,7 @@ mod tests {
     fn signed_header_name_must_match_exactly() {
         let passes = |signed: &str| {
             let authorization = format!(
-                "{ALGORITHM}Credential=k/d/r/s3/aws4_request, SignedHeaders={signed},Signature=0"
+                "{V4_AUTHORIZATION_PREFIX}Credential=k/d/r/s3/aws4_request, SignedHeaders={signed},Signature=0"
             );
             let lines = [
                 ("authorization", authorization.as_str()),
@@ -255,7 +259,7 @@ mod tests {
             ];
             let headers =
                 lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-            check(&mut headers.into_iter().collect(), &Query::parse(""), "r").is_ok()
+            check_request(&mut headers.into_iter().collect(), &Query::parse(""), "r").is_ok()
         };
 
         assert!(passes("host;x-amz-copy-source"));

@@ -18,7 +18,7 @@ use crate::context::Gateway;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The period of traffic that each report covers.
-const WINDOW: Duration = Duration::from_secs(60);
+const TRAFFIC_WINDOW: Duration = Duration::from_secs(60);
 
 pub(crate) struct Heartbeat {
     pub(crate) store: Client,
@@ -35,7 +35,7 @@ fn validity(from_ms: u64, until_ms: u64) -> Validity {
     }
 }
 
-fn validity_of(certificate: &[u8]) -> Option<Validity> {
+fn certificate_validity(certificate: &[u8]) -> Option<Validity> {
     let period = x509_parser::parse_x509_certificate(certificate)
         .ok()?
         .1
@@ -53,7 +53,7 @@ impl Heartbeat {
         let mut totals = VecDeque::from([(Instant::now(), Traffic::default())]);
         loop {
             let total = self.gateway.observer.traffic_since(Traffic::default());
-            totals.retain(|(at, _)| at.elapsed() < WINDOW);
+            totals.retain(|(at, _)| at.elapsed() < TRAFFIC_WINDOW);
             totals.push_back((Instant::now(), total));
             let traffic = self.gateway.observer.traffic_since(totals[0].1);
 
@@ -68,7 +68,7 @@ impl Heartbeat {
                     if tls.has_invalid_files() {
                         Some(Validity::default())
                     } else {
-                        validity_of(tls.certificate())
+                        certificate_validity(tls.certificate())
                     }
                 }),
             };

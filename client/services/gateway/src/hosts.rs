@@ -16,29 +16,29 @@ use crate::error::from_cluster;
 
 /// The first path component of a request for a file by its id. It is not a valid bucket name.
 pub(crate) const CID_BUCKET: &str = "_cid";
-const MAX_NAMES: usize = 1024;
-const ABSENT_TTL: Duration = Duration::from_secs(1);
+const MAX_CACHED_MISSING_BUCKETS: usize = 1024;
+const MISSING_BUCKET_TTL: Duration = Duration::from_secs(1);
 
 /// Resolves `BUCKET.domain`. Any other host uses path-style addressing.
 #[derive(Clone)]
-pub(crate) struct Hosts {
+pub(crate) struct BucketResolver {
     domain: Option<String>,
     /// When each name was last found not to be a bucket.
     absent: Arc<Cache<BucketName, Instant>>,
 }
 
-impl Hosts {
+impl BucketResolver {
     pub(crate) fn new(domain: Option<String>) -> Self {
         Self {
             domain,
-            absent: Arc::new(Cache::new(MAX_NAMES)),
+            absent: Arc::new(Cache::new(MAX_CACHED_MISSING_BUCKETS)),
         }
     }
 
     /// Rejects an ambiguous request: its host is outside `domain` but starts with a bucket's name,
     /// and its path names another bucket. The client probably means the bucket in the host, but
     /// would be served the bucket in the path.
-    pub(crate) async fn check(
+    pub(crate) async fn check_host_matches_path(
         &self,
         anonymous: &Client,
         headers: &http::HeaderMap,
@@ -49,7 +49,7 @@ impl Hosts {
             .unwrap_or_default()
             .to_lowercase();
         let (addressed, _) = self.bucket_and_key(headers, path);
-        let is_known = self.domain.as_ref() == Some(&host) || self.bucket(&host).is_some();
+        let is_known = self.domain.as_ref() == Some(&host) || self.bucket_in_host(&host).is_some();
         if is_known
             || host.parse::<Ipv4Addr>().is_ok()
             || matches!(addressed.as_str(), "" | CID_BUCKET)
@@ -66,7 +66,7 @@ impl Hosts {
                 || self
                     .absent
                     .get(&name)
-                    .is_some_and(|at| at.elapsed() < ABSENT_TTL)
+                    .is_some_and(|at| at.elapsed() < MISSING_BUCKET_TTL)
             {
                 continue;
             }
@@ -92,7 +92,7 @@ impl Hosts {
         Ok(())
     }
 
-    pub(crate) fn bucket(&self, host: &str) -> Option<String> {
+    pub(crate) fn bucket_in_host(&self, host: &str) -> Option<String> {
         let host = host.split(':').next()?.to_lowercase();
         Some(
             host.strip_suffix(self.domain.as_deref()?)?
@@ -110,7 +110,7 @@ impl Hosts {
     ) -> (String, Option<String>) {
         let path = percent_decode_str(path.strip_prefix('/').unwrap_or(path)).decode_utf8_lossy();
         match (
-            header(headers, "host").and_then(|host| self.bucket(host)),
+            header(headers, "host").and_then(|host| self.bucket_in_host(host)),
             path.split_once('/'),
         ) {
             (Some(bucket), _) => (bucket, Some(path.into())),
@@ -120,10 +120,10 @@ impl Hosts {
     }
 }
 
-impl S3Host for Hosts {
+impl S3Host for BucketResolver {
     fn parse_host_header<'a>(&'a self, host: &'a str) -> S3Result<VirtualHost<'a>> {
         Ok(self
-            .bucket(host)
+            .bucket_in_host(host)
             .into_iter()
             .fold(VirtualHost::new(host), VirtualHost::with_bucket))
     }

@@ -8,14 +8,14 @@ use s3s::{Body, S3Response, S3Result, s3_error};
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::attributes::append_header;
-use crate::context::Call;
+use crate::context::RequestContext;
 use crate::error::IntoS3;
 use crate::presign::encode_path;
-use crate::s3::LISTING_BYTES;
+use crate::s3::LISTING_PAGE_MEMORY_BYTES;
 
-const HEAD: &str =
+const HTML_HEADER: &str =
     "<!DOCTYPE html>\n<html><head><meta charset=\"utf-8\"><title>Index</title></head><body><pre>\n";
-const FOOT: &str = "</pre></body></html>\n";
+const HTML_FOOTER: &str = "</pre></body></html>\n";
 
 /// Returns the link for a name below the prefix, unless a browser would resolve it to somewhere else.
 fn link(name: &str) -> Option<String> {
@@ -30,8 +30,8 @@ fn link(name: &str) -> Option<String> {
 
 /// Returns the links of one page, and the cursor of the next page. Returns `None` if there are no
 /// entries.
-async fn page(
-    call: &Call,
+async fn page_of_links(
+    call: &RequestContext,
     bucket: &BucketName,
     prefix: &str,
     after: Option<ObjectName>,
@@ -51,11 +51,11 @@ async fn page(
 }
 
 pub(crate) async fn index(
-    call: Arc<Call>,
+    call: Arc<RequestContext>,
     bucket: BucketName,
     prefix: String,
 ) -> S3Result<S3Response<Body>> {
-    let (first, next) = match page(&call, &bucket, &prefix, None).await? {
+    let (first, next) = match page_of_links(&call, &bucket, &prefix, None).await? {
         None if !prefix.is_empty() => {
             return Err(s3_error!(
                 NoSuchKey,
@@ -65,8 +65,8 @@ pub(crate) async fn index(
         found => found.unwrap_or_default(),
     };
 
-    call.reserve(if next.is_some() {
-        LISTING_BYTES
+    call.reserve_memory(if next.is_some() {
+        LISTING_PAGE_MEMORY_BYTES
     } else {
         first.len() as u64
     })
@@ -78,17 +78,17 @@ pub(crate) async fn index(
         let prefix = prefix.clone();
         async move {
             if after.is_some() {
-                page(&call, &bucket, &prefix, after).await
+                page_of_links(&call, &bucket, &prefix, after).await
             } else {
                 Ok(None)
             }
         }
     });
 
-    let parts = stream::iter([Ok(HEAD.into()), Ok(first)])
+    let parts = stream::iter([Ok(HTML_HEADER.into()), Ok(first)])
         .chain(rest)
-        .chain(stream::iter([Ok(FOOT.into())]));
-    let mut response = S3Response::new(crate::content::body(
+        .chain(stream::iter([Ok(HTML_FOOTER.into())]));
+    let mut response = S3Response::new(crate::content::body_from_stream(
         parts.map(|text: S3Result<String>| text.map(Bytes::from)),
     ));
     append_header(

@@ -13,7 +13,7 @@ use s3s::Body;
 /// How long an operation runs before its response is begun early. After that, one space is sent per
 /// interval to keep the connection alive.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(12);
-const DECLARATION: &[u8] = br#"<?xml version="1.0" encoding="UTF-8"?>"#;
+const XML_DECLARATION: &[u8] = br#"<?xml version="1.0" encoding="UTF-8"?>"#;
 
 /// Waits for the response from `responding`. If it is still not ready one `interval` after
 /// `is_long` resolves, responds with status 200 and sends spaces until the real body can follow.
@@ -39,13 +39,15 @@ pub(crate) async fn respond(
             .await
             .unwrap_or_default();
         Some((
-            xml.slice_ref(xml.strip_prefix(DECLARATION).unwrap_or(&xml)),
+            xml.slice_ref(xml.strip_prefix(XML_DECLARATION).unwrap_or(&xml)),
             None,
         ))
     });
 
-    let parts = stream::iter([Bytes::from_static(DECLARATION)]).chain(rest);
-    let mut response = Response::new(crate::content::body(parts.map(Ok::<_, Infallible>)));
+    let parts = stream::iter([Bytes::from_static(XML_DECLARATION)]).chain(rest);
+    let mut response = Response::new(crate::content::body_from_stream(
+        parts.map(Ok::<_, Infallible>),
+    ));
     crate::attributes::append_header(response.headers_mut(), "content-type", "application/xml");
     response
 }
@@ -66,7 +68,7 @@ mod tests {
         assert_eq!(response.status(), 200);
 
         let mut body = response.into_body().map(Result::unwrap);
-        assert_eq!(body.next().await.unwrap(), DECLARATION);
+        assert_eq!(body.next().await.unwrap(), XML_DECLARATION);
         assert_eq!(body.next().await.unwrap(), " ");
 
         finish

@@ -13,11 +13,11 @@ use s3s::{S3Result, s3_error};
 use tokio::sync::Notify;
 
 /// How long a request waits for memory before it gets `SlowDown`.
-pub(crate) const WAIT: Duration = Duration::from_secs(10);
+pub(crate) const NEW_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a transfer that has already begun waits for memory.
-pub(crate) const RESUME_WAIT: Duration = Duration::from_secs(50);
+pub(crate) const RUNNING_TRANSFER_TIMEOUT: Duration = Duration::from_secs(50);
 /// Leases up to this size may skip the queue of the caller's waiting transfers.
-const SMALL_BYTES: u64 = 2 << 20;
+const MAX_SMALL_LEASE_BYTES: u64 = 2 << 20;
 
 #[derive(Default)]
 struct MemoryUsage {
@@ -44,11 +44,11 @@ impl MemoryBudget {
         self.used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn free(&self) -> u64 {
+    pub(crate) fn free_bytes(&self) -> u64 {
         self.total - self.used().all
     }
 
-    pub(crate) fn share(self: &Arc<Self>, is_anonymous: bool) -> Arc<MemoryShare> {
+    pub(crate) fn new_caller_share(self: &Arc<Self>, is_anonymous: bool) -> Arc<MemoryShare> {
         Arc::new(MemoryShare {
             memory: self.clone(),
             is_anonymous,
@@ -84,7 +84,7 @@ impl MemoryShare {
             return false;
         };
 
-        let max_held = left.saturating_mul(if bytes <= SMALL_BYTES { 7 } else { 3 });
+        let max_held = left.saturating_mul(if bytes <= MAX_SMALL_LEASE_BYTES { 7 } else { 3 });
         let held = self.held.load(Relaxed) + bytes;
         let held_by_group = if self.is_anonymous {
             used.anonymous + bytes
@@ -121,8 +121,8 @@ impl MemoryShare {
             }
         };
 
-        let is_taken =
-            bytes == 0 || bytes <= SMALL_BYTES && self.try_add(bytes, LeasePriority::Required);
+        let is_taken = bytes == 0
+            || bytes <= MAX_SMALL_LEASE_BYTES && self.try_add(bytes, LeasePriority::Required);
         if !is_taken && tokio::time::timeout(wait, taking).await.is_err() {
             return Err(s3_error!(
                 SlowDown,
@@ -203,17 +203,21 @@ mod tests {
     #[tokio::test]
     async fn busy_key_leaves_memory_for_other_requests() {
         let memory = MemoryBudget::new(1 << 30);
-        let busy = memory.share(false);
+        let busy = memory.new_caller_share(false);
         let mut leases = exhaust(&busy).await;
         assert_eq!(leases.len(), 192);
         assert!(busy.try_take_spare(1).is_none());
-        busy.take(SMALL_BYTES, Duration::ZERO).await.unwrap();
+        busy.take(MAX_SMALL_LEASE_BYTES, Duration::ZERO)
+            .await
+            .unwrap();
 
-        assert_eq!(exhaust(&memory.share(false)).await.len(), 48);
+        assert_eq!(exhaust(&memory.new_caller_share(false)).await.len(), 48);
 
-        let (waited, ()) = tokio::join!(busy.take(CHUNK, WAIT), async { leases.clear() });
+        let (waited, ()) = tokio::join!(busy.take(CHUNK, NEW_REQUEST_TIMEOUT), async {
+            leases.clear()
+        });
         drop(waited.unwrap());
-        assert_eq!(memory.free(), 1 << 30);
+        assert_eq!(memory.free_bytes(), 1 << 30);
     }
 
     #[tokio::test]
@@ -221,10 +225,10 @@ mod tests {
         let memory = MemoryBudget::new(1 << 30);
         let mut leases = Vec::new();
         for _ in 0..20 {
-            leases.push(exhaust(&memory.share(true)).await);
+            leases.push(exhaust(&memory.new_caller_share(true)).await);
         }
 
         assert_eq!([0, 1, 2].map(|at| leases[at].len()), [96, 48, 24]);
-        assert!(memory.free() >= 1 << 28);
+        assert!(memory.free_bytes() >= 1 << 28);
     }
 }

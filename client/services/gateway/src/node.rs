@@ -25,7 +25,7 @@ const ROLE: &str = "gateway";
 /// Timeout for a call to the metadata nodes. It outlasts an election, and S3 clients retry a 503.
 const CLUSTER_TIMEOUT_MS: u64 = 8000;
 /// Timeout for telling the leader about a shutdown.
-const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
+const SHUTDOWN_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Error that prevents a gateway from starting.
 pub type RunError = Box<dyn std::error::Error + Send + Sync>;
@@ -126,7 +126,7 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
         server::serve(listener, tls()?, Frontend::new(gateway), limits, shutdown).await;
 
         drop(heartbeat);
-        let _ = tokio::time::timeout(GOODBYE_TIMEOUT, store.report_gateway(None)).await;
+        let _ = tokio::time::timeout(SHUTDOWN_REPORT_TIMEOUT, store.report_gateway(None)).await;
         store.close().await;
         Ok(())
     })
@@ -150,7 +150,7 @@ impl Ops for GatewayOps {
     }
 
     fn refresh(&self) -> Option<&Metrics> {
-        set(&self.free, self.gateway.callers.memory.free());
+        set(&self.free, self.gateway.callers.memory.free_bytes());
         self.certificate.set(
             self.client
                 .certificate_left()

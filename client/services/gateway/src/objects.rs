@@ -68,7 +68,7 @@ impl ManifestCache {
     }
 
     /// Returns the verified manifest of a file that `client` has looked up.
-    pub(crate) async fn complete(
+    pub(crate) async fn get_or_load(
         &self,
         client: &Client,
         memory: &Arc<MemoryShare>,
@@ -80,7 +80,10 @@ impl ManifestCache {
         let loading = async {
             // Reserve memory for the chunk ids and for the Merkle tree that verifies them.
             let _lease = memory
-                .take(3 * count * size_of::<ChunkId>() as u64, memory::WAIT)
+                .take(
+                    3 * count * size_of::<ChunkId>() as u64,
+                    memory::NEW_REQUEST_TIMEOUT,
+                )
                 .await?;
             Ok(Arc::new(
                 client.complete_manifest(file, Some(pool)).await.s3()?.0,

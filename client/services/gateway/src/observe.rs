@@ -12,13 +12,13 @@ use wmall_proto::health::Traffic;
 use wmall_runtime::metrics::{Metrics, MetricsError};
 
 /// Maximum number of log lines that wait for stdout. Further lines are dropped and counted.
-const LOG_QUEUE: usize = 4096;
+const MAX_QUEUED_LOG_LINES: usize = 4096;
 const METHODS: [&str; 6] = ["GET", "HEAD", "PUT", "POST", "DELETE", "other"];
 const STATUS_CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
 
 /// One line of the access log. The query is left out, because it may hold a signature.
 #[derive(Serialize)]
-pub(crate) struct Access {
+pub(crate) struct AccessLogEntry {
     pub(crate) at_ms: u64,
     pub(crate) id: String,
     pub(crate) from: std::net::IpAddr,
@@ -45,13 +45,13 @@ pub(crate) struct Observer {
     failed: AtomicU64,
     throttled: AtomicU64,
     dropped_log_lines: IntCounter,
-    log: Option<SyncSender<Access>>,
+    log: Option<SyncSender<AccessLogEntry>>,
 }
 
 impl Observer {
     pub(crate) fn new(metrics: &Metrics, access_log: bool) -> Result<Self, MetricsError> {
         let log = access_log.then(|| {
-            let (log, lines) = sync_channel::<Access>(LOG_QUEUE);
+            let (log, lines) = sync_channel::<AccessLogEntry>(MAX_QUEUED_LOG_LINES);
             std::thread::spawn(move || {
                 for line in lines
                     .iter()
@@ -110,7 +110,7 @@ impl Observer {
         }
     }
 
-    pub(crate) fn record(&self, access: Access, took: Duration) {
+    pub(crate) fn record(&self, access: AccessLogEntry, took: Duration) {
         let method = METHODS
             .into_iter()
             .find(|method| *method == access.method)

@@ -10,20 +10,20 @@ use wmall_proto::ids::to_hex;
 /// Longest validity period of a presigned URL.
 pub const MAX_PRESIGNED: Duration = Duration::from_secs(7 * 86_400);
 /// All but the unreserved characters of RFC 3986.
-const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC
+const COMPONENT_ESCAPE_SET: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
-const PATH: &AsciiSet = &COMPONENT.remove(b'/');
+const PATH_ESCAPE_SET: &AsciiSet = &COMPONENT_ESCAPE_SET.remove(b'/');
 
 /// Percent-encodes the path of a URL.
 pub fn encode_path(path: &str) -> String {
-    utf8_percent_encode(path, PATH).to_string()
+    utf8_percent_encode(path, PATH_ESCAPE_SET).to_string()
 }
 
 pub(crate) fn encode_component(text: &str) -> String {
-    utf8_percent_encode(text, COMPONENT).to_string()
+    utf8_percent_encode(text, COMPONENT_ESCAPE_SET).to_string()
 }
 
 /// Signs a message for a credential scope.

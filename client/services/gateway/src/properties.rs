@@ -9,7 +9,7 @@ use wmall_proto::versions::{
     check_tags,
 };
 
-use crate::attributes::{append_header, time};
+use crate::attributes::{append_header, system_time_from_ms};
 use crate::conditions::header;
 use crate::query::Query;
 
@@ -65,7 +65,7 @@ pub(crate) fn pool_of(class: &str) -> S3Result<PoolName> {
     })
 }
 
-pub(crate) fn tags(list: Vec<Tag>, limit: usize) -> S3Result<Tags> {
+pub(crate) fn parse_tags(list: Vec<Tag>, limit: usize) -> S3Result<Tags> {
     let count = list.len();
     let tags = Tags::from_iter(
         list.into_iter()
@@ -122,7 +122,7 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
         .map(|value| String::from_utf8_lossy(value.as_bytes()))
         .unwrap_or_default();
     Ok(Properties {
-        tags: tags(tag_list(Query::parse(&tagging).0), MAX_TAGS)?,
+        tags: parse_tags(tag_list(Query::parse(&tagging).0), MAX_TAGS)?,
         lock: ObjectLock {
             retention,
             legal_hold,
@@ -131,11 +131,15 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
     })
 }
 
-pub(crate) fn add_version(headers: &mut HeaderMap, id: Option<VersionId>, expiry: Option<&Expiry>) {
+pub(crate) fn add_version_headers(
+    headers: &mut HeaderMap,
+    id: Option<VersionId>,
+    expiry: Option<&Expiry>,
+) {
     id.into_iter()
         .for_each(|id| append_header(headers, "x-amz-version-id", id.to_string()));
     if let Some(Expiry { at_ms, rule }) = expiry {
-        let date = httpdate::fmt_http_date(time(at_ms.next_multiple_of(1000)));
+        let date = httpdate::fmt_http_date(system_time_from_ms(at_ms.next_multiple_of(1000)));
         append_header(
             headers,
             "x-amz-expiration",
@@ -148,9 +152,9 @@ pub(crate) fn add_version(headers: &mut HeaderMap, id: Option<VersionId>, expiry
 }
 
 /// Adds a download's headers for the version id, expiry, tag count, storage class and lock.
-pub(crate) fn add_info(headers: &mut HeaderMap, info: &VersionInfo) {
+pub(crate) fn add_download_headers(headers: &mut HeaderMap, info: &VersionInfo) {
     let Properties { tags, lock, .. } = &info.properties;
-    add_version(headers, info.id, info.expiry.as_ref());
+    add_version_headers(headers, info.id, info.expiry.as_ref());
 
     if !tags.is_empty() {
         append_header(headers, "x-amz-tagging-count", tags.len().to_string());
@@ -165,8 +169,8 @@ pub(crate) fn add_info(headers: &mut HeaderMap, info: &VersionInfo) {
 
     if let Some(retention) = lock.retention {
         let mut date = Vec::new();
-        let _ =
-            Timestamp::from(time(retention.until_ms)).format(TimestampFormat::DateTime, &mut date);
+        let _ = Timestamp::from(system_time_from_ms(retention.until_ms))
+            .format(TimestampFormat::DateTime, &mut date);
         append_header(headers, LOCK_MODE_HEADER, mode_name(retention.mode));
         append_header(headers, RETAIN_UNTIL_HEADER, date);
     }

@@ -9,10 +9,10 @@ use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
 use wmall_client_store::Source;
 use wmall_proto::file::ObjectRecord;
 
-use crate::attributes::{CONTENT_HEADERS, append_header, etag_of, time};
+use crate::attributes::{CONTENT_HEADERS, append_header, etag_of, system_time_from_ms};
 use crate::conditions::{ConditionOutcome, HttpValidators, header};
-use crate::content::Budget;
-use crate::context::{Call, bucket_name, version_ref};
+use crate::content::MemorySource;
+use crate::context::{RequestContext, bucket_name, version_ref};
 use crate::error::{IntoS3, with_headers};
 use crate::hosts::CID_BUCKET;
 use crate::objects::Object;
@@ -43,7 +43,12 @@ pub(crate) struct ReadRequest {
 }
 
 impl ReadRequest {
-    pub(crate) fn of(bucket: String, key: String, query: Query, is_signed: bool) -> Option<Self> {
+    pub(crate) fn if_object_or_index(
+        bucket: String,
+        key: String,
+        query: Query,
+        is_signed: bool,
+    ) -> Option<Self> {
         let is_index = !is_signed && query.0.is_empty() && (key.is_empty() || key.ends_with('/'));
         let is_object =
             !key.is_empty() && !is_about_metadata(&query) && query.get("uploadId").is_none();
@@ -66,15 +71,16 @@ impl S3Route for ReadRoute {
     }
 
     async fn check_access(&self, request: &mut S3Request<Body>) -> S3Result {
-        let call = Call::of(&request.extensions)?;
-        call.sign_in(request.credentials.as_ref()).await?;
+        let call = RequestContext::from_extensions(&request.extensions)?;
+        call.identify_and_admit_caller(request.credentials.as_ref())
+            .await?;
 
         // Anonymous requests skip the strict check, because browsers and proxies add their own
         // parameters and headers.
         if call.session.get().is_none() {
             return Ok(());
         }
-        call.check_understood("GetObject", &request.uri, &request.headers)
+        call.check_unambiguous("GetObject", &request.uri, &request.headers)
             .await
     }
 
@@ -85,7 +91,7 @@ impl S3Route for ReadRoute {
             method,
             ..
         } = request;
-        let call = Call::of(&extensions)?;
+        let call = RequestContext::from_extensions(&extensions)?;
         let read = extensions
             .remove::<ReadRequest>()
             .ok_or_else(|| s3_error!(InternalError))?;
@@ -109,10 +115,10 @@ impl S3Route for ReadRoute {
     }
 }
 
-async fn look_up(call: &Call, read: &ReadRequest) -> S3Result<Object> {
+async fn look_up(call: &RequestContext, read: &ReadRequest) -> S3Result<Object> {
     if read.bucket != CID_BUCKET {
         return call
-            .object(
+            .look_up_object(
                 &version_ref(&read.bucket, &read.key, read.query.get("versionId"))?,
                 read.query.get("partNumber").is_some(),
             )
@@ -147,12 +153,13 @@ async fn look_up(call: &Call, read: &ReadRequest) -> S3Result<Object> {
 
 /// Returns the manifest, or the proof of one chunk, as JSON.
 async fn manifest_or_proof(
-    call: &Call,
+    call: &RequestContext,
     Object { manifest, .. }: &Object,
     chunk: Option<&str>,
 ) -> S3Result<S3Response<Body>> {
     let count = manifest.chunks().len();
-    call.reserve((256 * count as u64).min(64 << 20)).await?;
+    call.reserve_memory((256 * count as u64).min(64 << 20))
+        .await?;
 
     let json = match chunk.map(|number| {
         number
@@ -179,7 +186,7 @@ async fn manifest_or_proof(
 
 /// Returns the stored headers, with the overrides of a signed request.
 fn content_headers(
-    call: &Call,
+    call: &RequestContext,
     query: &Query,
     object: &Object,
     with_checksum: bool,
@@ -249,7 +256,7 @@ fn select_part(
 }
 
 async fn download(
-    call: &Arc<Call>,
+    call: &Arc<RequestContext>,
     query: &Query,
     method: &Method,
     request_headers: &HeaderMap,
@@ -288,12 +295,12 @@ async fn download(
         None => {}
     }
 
-    properties::add_info(headers, &object.info);
+    properties::add_download_headers(headers, &object.info);
     append_header(headers, "etag", format!("\"{etag}\""));
     append_header(
         headers,
         "last-modified",
-        httpdate::fmt_http_date(time(modified_ms)),
+        httpdate::fmt_http_date(system_time_from_ms(modified_ms)),
     );
     append_header(headers, "accept-ranges", "bytes");
 
@@ -335,10 +342,10 @@ async fn download(
     );
 
     if method == Method::GET {
-        let mut parts = call.stream(object.source(), range, Budget::Shared)?;
+        let mut parts = call.stream(object.source(), range, MemorySource::Shared)?;
         // Read the first part before responding, so that unreadable data gets a status code.
         let first = parts.next().await.transpose()?;
-        response.output = content::body(stream::iter(first.map(Ok)).chain(parts));
+        response.output = content::body_from_stream(stream::iter(first.map(Ok)).chain(parts));
     }
     Ok(response)
 }

@@ -18,13 +18,13 @@ use wmall_proto::ids::parse_hex;
 
 use crate::aws_chunked::{ChunkFramer, is_chunked};
 use crate::conditions::header;
-use crate::context::Call;
+use crate::context::RequestContext;
 use crate::digests::Digests;
 use crate::error::sha256_mismatch;
 
-/// A sender must deliver this many bytes for each [`PACE_TIME`] that the gateway waits for it.
-const PACE_BYTES: usize = 16 << 10;
-const PACE_TIME: Duration = Duration::from_secs(20);
+/// A sender must deliver this many bytes for each [`RATE_WINDOW`] that the gateway waits for it.
+const MIN_BYTES_PER_RATE_WINDOW: usize = 16 << 10;
+const RATE_WINDOW: Duration = Duration::from_secs(20);
 /// How long the rest of a rejected body is read and discarded. Closing at once would reset the connection before the
 /// client has read the error.
 const DISCARD_TIME: Duration = Duration::from_secs(2);
@@ -81,7 +81,8 @@ impl XmlChecks {
         }
 
         self.digests.finish(&HeaderMap::new())?;
-        self.text.map_or(Ok(()), |text| crate::xml::check(&text))
+        self.text
+            .map_or(Ok(()), |text| crate::xml::check_fully_parsed(&text))
     }
 }
 
@@ -92,11 +93,11 @@ struct BodyReader {
     xml: Option<XmlChecks>,
     /// Bytes that were received and checked.
     ready: VecDeque<Bytes>,
-    /// Bytes received and time waited since the sender last delivered `PACE_BYTES`.
+    /// Bytes received and time waited since the sender last delivered `MIN_BYTES_PER_RATE_WINDOW`.
     pace: (usize, Duration),
     /// Whether the client is sending. With `Expect: 100-continue` it waits until the body is first read.
     is_sending: bool,
-    call: Arc<Call>,
+    call: Arc<RequestContext>,
     /// Memory that is reserved for a signed chunk.
     reserved: u64,
 }
@@ -116,7 +117,7 @@ impl BodyReader {
 
         self.is_sending = true;
         let started = Instant::now();
-        let next = tokio::time::timeout(PACE_TIME.saturating_sub(self.pace.1), body.next()).await;
+        let next = tokio::time::timeout(RATE_WINDOW.saturating_sub(self.pace.1), body.next()).await;
         let next = next
             .map_err(|_| s3_error!(RequestTimeout, "the body arrives too slowly"))?
             .transpose();
@@ -134,7 +135,7 @@ impl BodyReader {
             .fetch_add(bytes.len() as u64, Relaxed);
 
         let received = self.pace.0 + bytes.len();
-        self.pace = if received >= PACE_BYTES {
+        self.pace = if received >= MIN_BYTES_PER_RATE_WINDOW {
             (0, Duration::ZERO)
         } else {
             (received, self.pace.1 + started.elapsed())
@@ -163,7 +164,7 @@ impl BodyReader {
             .map_or(0, ChunkFramer::buffer_bytes)
             .next_multiple_of(64 << 10);
         if needed > self.reserved {
-            self.call.reserve(needed - self.reserved).await?;
+            self.call.reserve_memory(needed - self.reserved).await?;
             self.reserved = needed;
         }
         Ok(())
@@ -182,11 +183,11 @@ impl Drop for BodyReader {
 
 /// Wraps a request body in this module's checks. If the body is rejected, the reason is stored in
 /// `call.body_error`.
-pub(crate) fn bounded(
+pub(crate) fn wrap_with_checks(
     body: Incoming,
     headers: &HeaderMap,
     content: &BodyKind,
-    call: Arc<Call>,
+    call: Arc<RequestContext>,
 ) -> S3Result<Body> {
     let body = Body::from(body);
     if body.remaining_length().exact() == Some(0) {
@@ -196,7 +197,7 @@ pub(crate) fn bounded(
     let is_xml = *content != BodyKind::Object && !is_chunked(headers);
     let mut reader = BodyReader {
         body: Some(body),
-        framing: ChunkFramer::of(headers),
+        framing: ChunkFramer::from_headers(headers),
         xml: None,
         call,
         reserved: 0,

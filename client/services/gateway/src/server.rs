@@ -22,13 +22,13 @@ pub(crate) const MAX_CONNECTIONS: usize = 4096;
 /// Timeout for a TLS handshake, for an idle connection, and for the headers of a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A connection is closed if its client accepts no part of a response for this long.
-const READER_TIMEOUT: Duration = Duration::from_secs(60);
+const RESPONSE_WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum size of each of a connection's buffers, in bytes.
 const BUFFER_BYTES: usize = 64 << 10;
 /// Size of the buffer below TLS. Without it, rustls reads 4 KiB per system call.
 const TLS_READ_BYTES: usize = 32 << 10;
 /// Delay after a failed `accept`.
-const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Serves at most `limit` connections until shutdown, and then waits up to `drain` for their requests.
 pub(crate) async fn serve(
@@ -44,15 +44,15 @@ pub(crate) async fn serve(
 
     while let Some(accepted) = shutdown.or(listener.accept()).await {
         let Ok((stream, from)) = accepted else {
-            tokio::time::sleep(ACCEPT_RETRY).await;
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        if !make_room(&mut open, limit) {
+        if !make_room_for_connection(&mut open, limit) {
             continue;
         }
 
         let _ = stream.set_nodelay(true);
-        let stream = WriteTimeout::new(stream, READER_TIMEOUT);
+        let stream = WriteTimeout::new(stream, RESPONSE_WRITE_TIMEOUT);
         let connection = Connection {
             front: front.clone(),
             activity: Arc::default(),
@@ -83,7 +83,7 @@ pub(crate) async fn serve(
 }
 
 /// Returns whether another connection fits, after closing the oldest idle one if necessary.
-fn make_room(open: &mut VecDeque<Weak<ConnectionActivity>>, limit: usize) -> bool {
+fn make_room_for_connection(open: &mut VecDeque<Weak<ConnectionActivity>>, limit: usize) -> bool {
     if open.len() >= limit {
         open.retain(|activity| activity.strong_count() > 0);
     }

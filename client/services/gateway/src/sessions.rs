@@ -16,7 +16,7 @@ use crate::error::{from_cluster, gateway_rejected};
 /// How long a cached key is used without a new lookup. The metadata nodes still check the key on
 /// every request. A key that is in use is refreshed in the background.
 const KEY_TTL: Duration = Duration::from_secs(1);
-const MAX_KEYS: usize = 4096;
+const MAX_CACHED_KEYS: usize = 4096;
 /// Maximum concurrent lookups, so that requests with invented keys cannot flood the metadata nodes.
 const MAX_LOOKUPS: usize = 4;
 /// Timeout for a lookup, including the wait for other lookups.
@@ -44,7 +44,7 @@ impl CachedKey {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn younger_than(&self, age: Duration) -> Option<Arc<Session>> {
+    fn session_if_younger_than(&self, age: Duration) -> Option<Arc<Session>> {
         self.last()
             .as_ref()
             .filter(|(started, _)| started.elapsed() < age)
@@ -64,7 +64,7 @@ impl Sessions {
         Self {
             anonymous: store.acting_for(None),
             store,
-            keys: Cache::new(MAX_KEYS),
+            keys: Cache::new(MAX_CACHED_KEYS),
             lookups: Arc::new(Semaphore::new(MAX_LOOKUPS)),
         }
     }
@@ -75,11 +75,13 @@ impl Sessions {
             .keys
             .get_or_insert_with(&id, || Ok::<_, s3s::S3Error>(Arc::default()))?;
 
-        let Some(session) = entry.younger_than(KEY_TTL) else {
+        let Some(session) = entry.session_if_younger_than(KEY_TTL) else {
             return self.look_up(id, entry).await;
         };
 
-        if entry.younger_than(KEY_TTL / 2).is_none() && entry.looking_up.try_lock().is_ok() {
+        if entry.session_if_younger_than(KEY_TTL / 2).is_none()
+            && entry.looking_up.try_lock().is_ok()
+        {
             wmall_tasks::spawn(self.look_up(id, entry));
         }
         Ok(session)
@@ -98,7 +100,10 @@ impl Sessions {
             let _one_at_a_time = entry.looking_up.lock().await;
             // Reuse the result of a concurrent lookup that finished during the wait.
             let is_renewed = entry.last().as_ref().map(|(started, _)| *started) != outdated;
-            if let Some(session) = entry.younger_than(2 * KEY_TTL).filter(|_| is_renewed) {
+            if let Some(session) = entry
+                .session_if_younger_than(2 * KEY_TTL)
+                .filter(|_| is_renewed)
+            {
                 return Ok(session);
             }
 

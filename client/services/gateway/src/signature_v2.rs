@@ -14,12 +14,12 @@ use s3s::{S3Result, s3_error};
 
 use crate::accepted::is_listed_in;
 use crate::conditions::header;
-use crate::context::Call;
+use crate::context::RequestContext;
 use crate::presign::MAX_PRESIGNED;
 use crate::query::Query;
 
 const MAX_SKEW: Duration = Duration::from_secs(900);
-const CREDENTIALS: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
+const CREDENTIAL_PARAMETERS: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
 const SIGNED_PARAMETERS: &str = "accelerate acl analytics cors delete inventory lifecycle location logging metrics notification object-lock \
                       partNumber policy replication requestPayment response-* restore tagging torrent uploadId uploads \
                       versionId versioning versions website";
@@ -49,7 +49,7 @@ fn parse_signature<'a>(head: &'a Parts, query: &'a Query) -> S3Result<ClaimedSig
     let now = SystemTime::now();
     let in_header = header(&head.headers, "authorization")
         .map(|value| value.strip_prefix("AWS ")?.rsplit_once(':'));
-    match (in_header, CREDENTIALS.map(|name| query.get(name))) {
+    match (in_header, CREDENTIAL_PARAMETERS.map(|name| query.get(name))) {
         (None, [Some(key), Some(time), Some(signature)]) => {
             let expires = time
                 .parse()
@@ -142,7 +142,7 @@ fn signed_query(query: &Query) -> S3Result<String> {
 
 /// Verifies the signature, records the caller's session, and removes the signature from the
 /// request.
-pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Result {
+pub(crate) async fn verify(call: &RequestContext, head: &mut Parts, query: &Query) -> S3Result {
     let ClaimedSignature {
         key,
         signature,
@@ -184,7 +184,8 @@ pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Re
             .map(|name| [name.as_bytes(), b":", &value(name)].concat()),
     );
 
-    let bucket = header(&head.headers, "host").and_then(|host| call.gateway.hosts.bucket(host));
+    let bucket =
+        header(&head.headers, "host").and_then(|host| call.gateway.hosts.bucket_in_host(host));
     let path = bucket
         .map(|bucket| format!("/{bucket}"))
         .unwrap_or_default()
@@ -216,7 +217,7 @@ pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Re
     let rest = query
         .0
         .iter()
-        .filter(|(name, _)| !CREDENTIALS.contains(&name.as_str()));
+        .filter(|(name, _)| !CREDENTIAL_PARAMETERS.contains(&name.as_str()));
     let rest = Vec::from_iter(rest.map(|(name, value)| {
         [name, value]
             .map(|text| crate::presign::encode_component(text))

@@ -7,7 +7,7 @@ use s3s::xml::{Deserialize, Deserializer, SerResult, Serialize, Serializer};
 use s3s::{Body, S3Result, dto, s3_error};
 
 /// The last segment in the path of a text node.
-const TEXT: &str = "#text";
+const TEXT_NODE_NAME: &str = "#text";
 const MAX_PATH_BYTES: usize = 512;
 
 /// XML to add at the end of a response's root element. This keeps different kinds of element
@@ -44,7 +44,7 @@ pub(crate) fn read<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
 /// `s3s` skips CDATA sections, stray text and some unknown elements, so a filter could end up
 /// matching every object. To find skipped content, this function has `s3s` parse and serialise the
 /// document, and looks for paths that are missing from the result.
-pub(crate) fn check(body: &[u8]) -> S3Result {
+pub(crate) fn check_fully_parsed(body: &[u8]) -> S3Result {
     let text =
         std::str::from_utf8(body).map_err(|_| s3_error!(MalformedXML, "the XML must be UTF-8"))?;
     let mut understood = HashSet::new();
@@ -60,7 +60,7 @@ pub(crate) fn check(body: &[u8]) -> S3Result {
             return Ok(());
         }
 
-        Err(match path.strip_suffix(TEXT) {
+        Err(match path.strip_suffix(TEXT_NODE_NAME) {
             Some(parent) => s3_error!(MalformedXML, "{parent} takes elements, not text"),
             None => crate::error::custom(
                 "UnsupportedArgument",
@@ -132,7 +132,7 @@ fn for_each_path(text: &str, mut visit: impl FnMut(&str) -> S3Result) -> S3Resul
                     reference.resolve_char_ref(),
                     Ok(Some(' ' | '\t' | '\n' | '\r'))
                 ) => {}
-            Event::Text(_) | Event::GeneralRef(_) => visit(&format!("{path}/{TEXT}"))?,
+            Event::Text(_) | Event::GeneralRef(_) => visit(&format!("{path}/{TEXT_NODE_NAME}"))?,
             Event::CData(_) | Event::DocType(_) => {
                 return Err(s3_error!(
                     MalformedXML,
@@ -164,7 +164,7 @@ mod tests {
             "<Prefix>&#32;</Prefix>",
         ] {
             let text = format!("\u{feff}<?xml version='1.0'?>\n{}\n", lifecycle(filter, ""));
-            check(text.as_bytes()).unwrap();
+            check_fully_parsed(text.as_bytes()).unwrap();
         }
     }
 
@@ -179,7 +179,7 @@ mod tests {
             "<CreateBucketConfiguration><Bucket/></CreateBucketConfiguration>".into(),
             "<!DOCTYPE Tagging><Tagging><TagSet/></Tagging>".into(),
         ] {
-            assert!(check(text.as_bytes()).is_err(), "{text}");
+            assert!(check_fully_parsed(text.as_bytes()).is_err(), "{text}");
         }
     }
 }

@@ -17,7 +17,7 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName};
 
 use crate::envelope::{Envelope, MAX_TEXT};
 use crate::error::{MailCode, Result, error, invalid};
-use crate::protocol::{Contacts, Page, Relation, Thread};
+use crate::protocol::{Contacts, EnvelopePage, Relation, Thread};
 use crate::rules::DailyUsage;
 
 /// The prefix of the objects that a lifecycle rule must expire.
@@ -51,7 +51,7 @@ impl Folder {
 
     /// Returns the object name of a message in this folder. The time is inverted so that the newest
     /// message sorts first.
-    pub(crate) fn name(self, owner: &AccountId, envelope: &Envelope) -> String {
+    pub(crate) fn message_object_name(self, owner: &AccountId, envelope: &Envelope) -> String {
         format!(
             "{}{:016x}-{}",
             self.prefix(owner),
@@ -67,12 +67,12 @@ impl Folder {
         envelope: &Envelope,
         caller: AccountId,
     ) -> String {
-        format!("{}-{caller}", self.name(arbiter, envelope))
+        format!("{}-{caller}", self.message_object_name(arbiter, envelope))
     }
 }
 
 /// Returns the message id in the object name of a disclosed copy, or `None` for any other copy.
-fn disclosed_id(name: &ObjectName) -> Option<&str> {
+fn disclosed_message_id(name: &ObjectName) -> Option<&str> {
     let (_, after_time) = name.as_str().rsplit('/').next()?.split_once('-')?;
     after_time.split_once('-').map(|(id, _)| id)
 }
@@ -109,7 +109,7 @@ impl MailStore {
 
     /// Returns how long the bucket keeps a message. Fails unless the bucket deletes expired
     /// messages permanently and expires nothing else.
-    pub(crate) async fn lifetime_ms(&self) -> Result<u64> {
+    pub(crate) async fn message_lifetime_ms(&self) -> Result<u64> {
         let bucket = &self.bucket;
         let store = &self.store;
         let (found, mut rules, versioning) = tokio::try_join!(
@@ -141,7 +141,7 @@ impl MailStore {
     /// Checks that the bucket is usable, by writing and removing as many objects as a message
     /// needs. Objects left by a crash expire like messages.
     pub(crate) async fn probe(&self) -> Result<()> {
-        self.lifetime_ms().await?;
+        self.message_lifetime_ms().await?;
 
         let id = u64::from_le_bytes(random::bytes());
         let content = format!("{id:MAX_TEXT$}");
@@ -242,7 +242,7 @@ impl MailStore {
         ))
     }
 
-    pub(crate) async fn has(&self, name: &str) -> Result<bool> {
+    pub(crate) async fn object_exists(&self, name: &str) -> Result<bool> {
         Ok(!self
             .store
             .list(self.bucket.clone(), name.into(), None, 1)
@@ -331,8 +331,8 @@ impl MailStore {
         owner: &AccountId,
         folder: Folder,
         after: Option<String>,
-    ) -> Result<Page> {
-        let oldest_ms = now_ms().saturating_sub(self.lifetime_ms().await?);
+    ) -> Result<EnvelopePage> {
+        let oldest_ms = now_ms().saturating_sub(self.message_lifetime_ms().await?);
         let prefix = folder.prefix(owner);
         let after = after
             .map(|last| parse_object_name(&format!("{prefix}{last}")))
@@ -348,11 +348,11 @@ impl MailStore {
         let last_disclosed = entries
             .last()
             .filter(|_| has_more)
-            .and_then(|last| disclosed_id(&last.name));
+            .and_then(|last| disclosed_message_id(&last.name));
         if last_disclosed.is_some()
             && let Some(end) = entries
                 .iter()
-                .rposition(|entry| disclosed_id(&entry.name) != last_disclosed)
+                .rposition(|entry| disclosed_message_id(&entry.name) != last_disclosed)
         {
             entries.truncate(end + 1);
         }
@@ -366,7 +366,7 @@ impl MailStore {
             .iter()
             .filter(|entry| entry.record.modified_ms > oldest_ms);
         let found = try_join_all(current.map(|entry| self.read(entry.name.as_str()))).await?;
-        Ok(Page {
+        Ok(EnvelopePage {
             envelopes: found
                 .into_iter()
                 .filter_map(|(envelope, _)| envelope)

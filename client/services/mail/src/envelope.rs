@@ -17,10 +17,10 @@ use crate::error::{MailCode, Result, error, invalid};
 pub const MAX_TEXT: usize = 4096;
 const SALT_BYTES: usize = 16;
 const HPKE_OVERHEAD: usize = 48;
-const MAX_COPIES: usize = 3;
+const MAX_READERS: usize = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sealed(#[serde(with = "Base64")] pub(crate) Vec<u8>);
+pub(crate) struct Ciphertext(#[serde(with = "Base64")] pub(crate) Vec<u8>);
 
 /// The unencrypted part of a message, which the service can read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ pub struct Envelope {
     pub(crate) key: Hex,
     #[serde(with = "Base64")]
     signature: Vec<u8>,
-    copies: Vec<Sealed>,
+    copies: Vec<Ciphertext>,
 }
 
 impl Envelope {
@@ -78,14 +78,14 @@ impl Envelope {
         };
         this.signature = key.signer().sign(&this.id().0).into();
 
-        this.with_readers(&salted, readers)
+        this.encrypted_for_readers(&salted, readers)
             .ok_or_else(|| invalid("the recipient's reader key is invalid"))
     }
 
-    fn with_readers(&self, salted: &[u8], readers: &[ReaderId]) -> Option<Self> {
+    fn encrypted_for_readers(&self, salted: &[u8], readers: &[ReaderId]) -> Option<Self> {
         let copies = readers
             .iter()
-            .map(|reader| reader.seal_message(&self.id().0, salted).map(Sealed));
+            .map(|reader| reader.seal_message(&self.id().0, salted).map(Ciphertext));
         Some(Self {
             copies: copies.collect::<Option<_>>()?,
             ..self.clone()
@@ -120,7 +120,7 @@ impl Envelope {
 
     /// Whether the envelope is within the limits, and its key has signed it.
     pub(crate) fn is_valid(&self) -> bool {
-        (1..=MAX_COPIES).contains(&self.copies.len())
+        (1..=MAX_READERS).contains(&self.copies.len())
             && self
                 .copies
                 .iter()
@@ -148,7 +148,7 @@ impl Envelope {
 
     /// Returns the same message for another reader.
     pub(crate) fn resealed(&self, keys: &[ReaderKey], reader: ReaderId) -> Option<Self> {
-        self.with_readers(&self.decrypt_salted_text(keys)?, &[reader])
+        self.encrypted_for_readers(&self.decrypt_salted_text(keys)?, &[reader])
     }
 }
 
@@ -187,7 +187,7 @@ mod tests {
         let forged = [&[0; SALT_BYTES][..], b"all is well"].concat();
         assert_eq!(
             sealed
-                .with_readers(&forged, &[arbiter[0].id()])
+                .encrypted_for_readers(&forged, &[arbiter[0].id()])
                 .unwrap()
                 .open(&arbiter),
             None
@@ -199,7 +199,7 @@ mod tests {
         };
         assert_eq!(
             rehashed
-                .with_readers(&forged, &[arbiter[0].id()])
+                .encrypted_for_readers(&forged, &[arbiter[0].id()])
                 .unwrap()
                 .open(&arbiter),
             None

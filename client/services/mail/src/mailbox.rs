@@ -14,9 +14,9 @@ use wmall_chain_runtime::queries;
 use wmall_client::{AddressFile, ChainClient, ReaderId, ReaderKey};
 use wmall_ledger::{AccountId, Body};
 
-use crate::envelope::{Envelope, Header, Sealed};
+use crate::envelope::{Ciphertext, Envelope, Header};
 use crate::error::{MailCode, MailError, Result, error};
-use crate::protocol::{Call, Contacts, Page, Relation, Thread};
+use crate::protocol::{Call, Contacts, EnvelopePage, Relation, Thread};
 use crate::remote::ServiceUrl;
 
 /// The age at which a session is renewed. A session expires after five minutes.
@@ -80,7 +80,7 @@ pub struct Mailbox<'a> {
     session: Mutex<Option<(String, Instant)>>,
 }
 
-fn no_reader() -> MailError {
+fn no_reader_key_error() -> MailError {
     error(
         MailCode::NoReaderKey,
         "the recipient has not turned messages on",
@@ -159,7 +159,7 @@ impl<'a> Mailbox<'a> {
         self.service.call(&self.session_token().await?, &call).await
     }
 
-    async fn reader(&self, account: &AccountId) -> Result<Option<ReaderId>> {
+    async fn reader_key_of(&self, account: &AccountId) -> Result<Option<ReaderId>> {
         Ok(self
             .chain
             .latest_entry(&READERS, account)
@@ -219,7 +219,11 @@ impl<'a> Mailbox<'a> {
             if other == author {
                 continue;
             }
-            readers.push(self.reader(&other).await?.ok_or_else(no_reader)?);
+            readers.push(
+                self.reader_key_of(&other)
+                    .await?
+                    .ok_or_else(no_reader_key_error)?,
+            );
         }
 
         Envelope::seal(header, text, self.key, &readers)
@@ -239,8 +243,12 @@ impl<'a> Mailbox<'a> {
             })
     }
 
-    async fn page(&self, thread: Option<Thread>, after: Option<String>) -> Result<Page> {
-        let mut page: Page = self
+    async fn fetch_page(
+        &self,
+        thread: Option<Thread>,
+        after: Option<String>,
+    ) -> Result<EnvelopePage> {
+        let mut page: EnvelopePage = self
             .call(Call::List {
                 account: self.account,
                 thread,
@@ -269,7 +277,7 @@ impl<'a> Mailbox<'a> {
     /// Returns up to 50 messages of one thread, or of all threads. Pass the previous page's `next`
     /// as `after` to continue.
     pub async fn read(&self, thread: Option<Thread>, after: Option<String>) -> Result<Letters> {
-        let Page { envelopes, next } = self.page(thread, after).await?;
+        let EnvelopePage { envelopes, next } = self.fetch_page(thread, after).await?;
 
         let mut signers = BTreeMap::new();
         let mut letters = Vec::<Letter>::new();
@@ -300,7 +308,7 @@ impl<'a> Mailbox<'a> {
             signers.insert(signer, is_verified);
             let is_current =
                 is_verified && envelope.header.chain.0 == self.chain.genesis().id().0.0;
-            let is_verified = is_current || self.was_signed(&envelope).await?;
+            let is_verified = is_current || self.was_key_authorized_when_sent(&envelope).await?;
 
             // Merge duplicates: both parties can disclose the same message to an arbiter.
             let text = letters
@@ -324,7 +332,7 @@ impl<'a> Mailbox<'a> {
 
     /// Whether the key that signed a message was authorised for its sender when the message was
     /// sent. The message may be from this chain, or from an earlier chain that this one continues.
-    async fn was_signed(&self, envelope: &Envelope) -> Result<bool> {
+    async fn was_key_authorized_when_sent(&self, envelope: &Envelope) -> Result<bool> {
         let Header {
             chain,
             from,
@@ -346,12 +354,16 @@ impl<'a> Mailbox<'a> {
     /// Discloses the existing messages of a disputed order to an arbiter, and returns how many were
     /// disclosed. Skips messages that this mailbox cannot open.
     pub async fn disclose(&self, order: u64, arbiter: AccountId) -> Result<u64> {
-        let reader = self.reader(&arbiter).await?.ok_or_else(no_reader)?;
+        let reader = self
+            .reader_key_of(&arbiter)
+            .await?
+            .ok_or_else(no_reader_key_error)?;
 
         let mut count = 0;
         let mut after = None;
         for _ in 0..MAX_DISCLOSURE_PAGES {
-            let Page { envelopes, next } = self.page(Some(Thread::Order(order)), after).await?;
+            let EnvelopePage { envelopes, next } =
+                self.fetch_page(Some(Thread::Order(order)), after).await?;
             for envelope in envelopes {
                 let Some(envelope) = envelope.resealed(&self.keys, reader) else {
                     continue;
@@ -398,7 +410,7 @@ impl<'a> Mailbox<'a> {
     /// Returns the encrypted delivery address of an order, or `None` if the order has none or it
     /// has been deleted.
     pub async fn address(&self, order: &Order) -> Result<Option<AddressFile>> {
-        let sealed: Option<Sealed> = self.call(Call::Address { order: order.id }).await?;
+        let sealed: Option<Ciphertext> = self.call(Call::Address { order: order.id }).await?;
         let file = sealed
             .zip(order.delivery.as_ref())
             .map(|(sealed, cited)| AddressFile::cited(order.buyer, cited, sealed.0));

@@ -42,7 +42,7 @@ pub struct Contacts {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Page {
+pub(crate) struct EnvelopePage {
     pub(crate) envelopes: Vec<Envelope>,
     pub(crate) next: Option<String>,
 }

@@ -15,7 +15,7 @@ use crate::protocol::Call;
 use crate::sign_in::{challenge, sign_challenge};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-const MAX_RESPONSE: usize = 4 << 20;
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 /// The URL of an explorer that runs the mailbox service. It needs `https`, except on loopback.
 #[derive(Debug, Clone)]
@@ -77,7 +77,7 @@ impl ServiceUrl {
     async fn fetch<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T> {
         let mut response = request.send().await.map_err(|why| self.unreachable(&why))?;
         let mut body = Vec::new();
-        while body.len() <= MAX_RESPONSE
+        while body.len() <= MAX_RESPONSE_BYTES
             && let Some(part) = response
                 .chunk()
                 .await

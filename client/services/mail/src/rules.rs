@@ -7,11 +7,11 @@ use crate::error::{MailCode, Result, error};
 use crate::protocol::{Contacts, Relation};
 
 /// Maximum writes per UTC day by an active member.
-pub(crate) const MEMBER_QUOTA: u32 = 5000;
+pub(crate) const MAX_DAILY_WRITES_PER_MEMBER: u32 = 5000;
 /// Maximum writes per UTC day by an account that is not an active member of the consortium.
-pub(crate) const ACCOUNT_QUOTA: u32 = 200;
+pub(crate) const MAX_DAILY_WRITES_PER_ACCOUNT: u32 = 200;
 /// Maximum messages per UTC day from one sender to one recipient.
-pub(crate) const PAIR_QUOTA: u32 = 50;
+pub(crate) const MAX_DAILY_MESSAGES_PER_RECIPIENT: u32 = 50;
 const MAX_CONTACTS: usize = 2000;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ impl Contacts {
     /// Checks that the owner of these contacts accepts a message from `sender`. `is_open` means
     /// that no consent is needed, for example because the owner is a member or the sender's
     /// customer. The error does not distinguish a block from a lack of consent.
-    pub(crate) fn admit(&self, sender: &AccountId, is_open: bool) -> Result<()> {
+    pub(crate) fn check_accepts_sender(&self, sender: &AccountId, is_open: bool) -> Result<()> {
         if !self.blocked.contains(sender) && (is_open || self.following.contains(sender)) {
             return Ok(());
         }
@@ -100,7 +100,8 @@ mod tests {
         ] {
             contacts.set(sender, relation).unwrap();
             assert_eq!(
-                [false, true].map(|is_open| contacts.admit(&sender, is_open).is_ok()),
+                [false, true]
+                    .map(|is_open| contacts.check_accepts_sender(&sender, is_open).is_ok()),
                 admitted
             );
         }

@@ -20,10 +20,12 @@ use wmall_proto::BucketName;
 use wmall_proto::rpc::Condition;
 
 use crate::boxes::{Folder, MailStore};
-use crate::envelope::{Envelope, Header, Sealed};
+use crate::envelope::{Ciphertext, Envelope, Header};
 use crate::error::{MailCode, MailError, Result, error, invalid};
 use crate::protocol::{Call, Relation, Thread};
-use crate::rules::{ACCOUNT_QUOTA, MEMBER_QUOTA, PAIR_QUOTA};
+use crate::rules::{
+    MAX_DAILY_MESSAGES_PER_RECIPIENT, MAX_DAILY_WRITES_PER_ACCOUNT, MAX_DAILY_WRITES_PER_MEMBER,
+};
 
 const MAX_CONCURRENT_CALLS: usize = 128;
 const MAX_SKEW_MS: u64 = 10 * 60_000;
@@ -170,11 +172,11 @@ impl MailService {
                 let file = self
                     .boxes
                     .store
-                    .sealed_address(&self.order(caller, order).await?)
+                    .sealed_address(&self.order_visible_to(caller, order).await?)
                     .await?;
-                json!(file.map(|file| Sealed(file.bytes().into())))
+                json!(file.map(|file| Ciphertext(file.bytes().into())))
             }
-            Call::ForgetAddress { order } => match self.order(caller, order).await? {
+            Call::ForgetAddress { order } => match self.order_visible_to(caller, order).await? {
                 order if order.awaits_shipping() => {
                     return Err(invalid(
                         "the order is not shipped, so the shop still needs its address",
@@ -217,7 +219,9 @@ impl MailService {
         let is_allowed = caller == account
             || self.acts_for(caller, account).await?
                 && match thread {
-                    Some(Thread::Order(id)) => self.order(caller, id).await?.merchant == account,
+                    Some(Thread::Order(id)) => {
+                        self.order_visible_to(caller, id).await?.merchant == account
+                    }
                     other => other.is_none(),
                 };
         is_allowed
@@ -226,7 +230,7 @@ impl MailService {
     }
 
     /// Returns an order of which the caller is the buyer, the merchant or the merchant's staff.
-    async fn order(&self, caller: AccountId, id: u64) -> Result<Order> {
+    async fn order_visible_to(&self, caller: AccountId, id: u64) -> Result<Order> {
         match self.chain.mall(Query::Order { id, party: None }).await? {
             Some(WholeOrder { order, .. })
                 if order.buyer == caller || self.acts_for(caller, order.merchant).await? =>
@@ -250,10 +254,10 @@ impl MailService {
             Some(Member {
                 status: Status::Active,
                 ..
-            }) => Ok(MEMBER_QUOTA),
-            Some(_) => Ok(ACCOUNT_QUOTA),
+            }) => Ok(MAX_DAILY_WRITES_PER_MEMBER),
+            Some(_) => Ok(MAX_DAILY_WRITES_PER_ACCOUNT),
             None if self.chain.table_entry(&READERS, &account).await?.is_some() => {
-                Ok(ACCOUNT_QUOTA)
+                Ok(MAX_DAILY_WRITES_PER_ACCOUNT)
             }
             None => Err(error(
                 MailCode::NotRegistered,
@@ -284,7 +288,7 @@ impl MailService {
         let order = if order == 0 {
             None
         } else {
-            Some(self.order(caller, order).await?)
+            Some(self.order_visible_to(caller, order).await?)
         };
         let parties_match_thread = order.as_ref().map_or(from == caller, |order| {
             [from, to]
@@ -311,7 +315,7 @@ impl MailService {
             let folders = [Folder::All, Folder::Thread(thread)]
                 .into_iter()
                 .chain(staff_folder);
-            Vec::from_iter(folders.map(|folder| folder.name(&owner, envelope)))
+            Vec::from_iter(folders.map(|folder| folder.message_object_name(&owner, envelope)))
         };
         let received = copies(to, from);
         let sent = copies(from, to);
@@ -320,7 +324,7 @@ impl MailService {
             received
                 .iter()
                 .chain(&sent)
-                .map(|name| self.boxes.has(name)),
+                .map(|name| self.boxes.object_exists(name)),
         )
         .await?;
         if !exist.contains(&false) {
@@ -337,7 +341,8 @@ impl MailService {
 
         // If any copy exists, an earlier attempt has already passed the rules and the quotas.
         if !exist.contains(&true) {
-            self.admit(from, to, order.is_some()).await?;
+            self.apply_consent_rules_and_quotas(from, to, order.is_some())
+                .await?;
         }
 
         // Write the recipient's copies first, so that the sender never sees a message that the
@@ -355,9 +360,14 @@ impl MailService {
 
     /// Applies the recipient's rules and the quotas. Also makes the sender follow the recipient, if
     /// a reply would otherwise be rejected.
-    async fn admit(&self, from: AccountId, to: AccountId, has_order: bool) -> Result<()> {
+    async fn apply_consent_rules_and_quotas(
+        &self,
+        from: AccountId,
+        to: AccountId,
+        has_order: bool,
+    ) -> Result<()> {
         let (_, quota, contacts, sender_contacts) = tokio::try_join!(
-            self.boxes.lifetime_ms(),
+            self.boxes.message_lifetime_ms(),
             self.quota(from),
             self.boxes.contacts(&to),
             self.boxes.contacts(&from)
@@ -376,7 +386,8 @@ impl MailService {
             ));
         }
 
-        contacts.admit(&from, has_order || self.needs_no_consent(from, to).await?)?;
+        contacts
+            .check_accepts_sender(&from, has_order || self.needs_no_consent(from, to).await?)?;
         if sender_contacts.blocked.contains(&to) {
             return Err(error(
                 MailCode::Blocked,
@@ -386,13 +397,13 @@ impl MailService {
         }
 
         self.boxes
-            .spend_quota(format!("{from}-{to}"), PAIR_QUOTA)
+            .spend_quota(format!("{from}-{to}"), MAX_DAILY_MESSAGES_PER_RECIPIENT)
             .await?;
         self.boxes.spend_quota(from, quota).await?;
 
         if has_order
             || sender_contacts
-                .admit(&to, self.needs_no_consent(to, from).await?)
+                .check_accepts_sender(&to, self.needs_no_consent(to, from).await?)
                 .is_ok()
         {
             return Ok(());
@@ -443,7 +454,7 @@ impl MailService {
         arbiter: AccountId,
         envelope: &Envelope,
     ) -> Result<()> {
-        let order = self.order(party, envelope.header.order).await?;
+        let order = self.order_visible_to(party, envelope.header.order).await?;
         let thread = Folder::Thread(Thread::Order(order.id));
         if order.state != OrderState::Disputed || !self.is_arbiter(arbiter).await? {
             return Err(error(
@@ -452,12 +463,17 @@ impl MailService {
                 "dispute the order first; `wmall member ls` lists the arbiters",
             ));
         }
-        if !envelope.is_valid() || !self.boxes.has(&thread.name(&party, envelope)).await? {
+        if !envelope.is_valid()
+            || !self
+                .boxes
+                .object_exists(&thread.message_object_name(&party, envelope))
+                .await?
+        {
             return Err(invalid("this message is not in the order's thread"));
         }
 
         self.boxes
-            .spend_quota(format!("{party}-disclosures"), MEMBER_QUOTA)
+            .spend_quota(format!("{party}-disclosures"), MAX_DAILY_WRITES_PER_MEMBER)
             .await?;
         for folder in [thread, Folder::All] {
             self.boxes
@@ -498,7 +514,7 @@ impl MailService {
         }
         match self
             .boxes
-            .spend_quota(format!("{buyer}-addresses"), ACCOUNT_QUOTA)
+            .spend_quota(format!("{buyer}-addresses"), MAX_DAILY_WRITES_PER_ACCOUNT)
             .await
         {
             // Ignore `BadConfig`, which a full mail bucket causes when the quota counter is

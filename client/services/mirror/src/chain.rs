@@ -37,7 +37,7 @@ impl ArchiveFile<'_> {
     async fn read(&self) -> Result<Vec<u8>> {
         let Some(object) = self
             .side
-            .history(&self.name)
+            .source_versions(&self.name)
             .await?
             .into_iter()
             .next()

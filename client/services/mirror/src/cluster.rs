@@ -6,10 +6,10 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use wmall_client_store::{Client, ClientError, ObjectWriter, PutOptions, Source};
 use wmall_proto::attributes::{Attributes, Purpose};
-use wmall_proto::copies::{UNMONITORED, VersionRecord};
+use wmall_proto::copies::{UNMONITORED_MAX_LAG_MS, VersionRecord};
 use wmall_proto::health::MirrorReport;
 use wmall_proto::pool::BucketRules;
-use wmall_proto::release::WHOLE_COPIES;
+use wmall_proto::release::COPY_ORIGINS_LEVEL;
 use wmall_proto::rpc::Condition;
 use wmall_proto::sharing::Setting;
 use wmall_proto::versions::{
@@ -18,8 +18,8 @@ use wmall_proto::versions::{
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError, codec};
 
 use crate::object::{
-    Change, Content, ListingEntry, MAX_VERSIONS, Object, PrepareOptions, Reader, Result, Settings,
-    SideStatus, Version, check_sealed, choose_keyring, error,
+    BucketSettings, Content, DestinationChange, ListingEntry, MAX_VERSIONS, Object, PrepareOptions,
+    Result, SideStatus, SourceReader, Version, check_sealed_names_unchanged, choose_keyring, error,
 };
 use crate::plan::PassRules;
 
@@ -27,14 +27,14 @@ const PAGE_SIZE: u32 = 1000;
 /// A metadata restore can lose objects whose copies still exist, so the mirror protects those
 /// copies. If the cluster's feature level is too low to record mirror passes, the protection ends
 /// this long after the restore.
-const UNRECORDED_GUARD_MS: u64 = 7 * 86_400_000;
+const FALLBACK_RESTORE_PROTECTION_MS: u64 = 7 * 86_400_000;
 
 pub(crate) struct ClusterBucket {
     pub(crate) client: Client,
     pub(crate) bucket: BucketName,
     prefix: String,
     /// Whether the cluster can store the original's write time with a copy. This needs the feature
-    /// level [`WHOLE_COPIES`], and is updated whenever the cluster's status is read.
+    /// level [`COPY_ORIGINS_LEVEL`], and is updated whenever the cluster's status is read.
     keeps_origins: AtomicBool,
 }
 
@@ -55,7 +55,7 @@ fn explain_denial(why: ClientError, need: &str, hint: &str) -> ClientError {
     }
 }
 
-fn file_of(object: &Object) -> Result<FileId> {
+fn file_id_of(object: &Object) -> Result<FileId> {
     Ok(object
         .cid
         .ok_or_else(|| RpcError::internal("an object of a cluster has no CID"))?)
@@ -97,13 +97,13 @@ impl ClusterBucket {
         }
     }
 
-    fn name(&self, name: &str) -> Result<ObjectName> {
+    fn prefixed_name(&self, name: &str) -> Result<ObjectName> {
         ObjectName::new(format!("{}{name}", self.prefix))
             .map_err(|why| error(ErrorCode::BadRequest, why.to_string(), "rename the object"))
     }
 
     pub(crate) async fn report(&self, name: &str, report: MirrorReport) -> Result<()> {
-        if report.max_lag_ms == UNMONITORED && !self.keeps_origins.load(Relaxed) {
+        if report.max_lag_ms == UNMONITORED_MAX_LAG_MS && !self.keeps_origins.load(Relaxed) {
             return Ok(());
         }
         self.client
@@ -118,8 +118,8 @@ impl ClusterBucket {
         // The destination of a dry run may not exist.
         let before_ms = none_if_not_found(asking.await)?.unwrap_or(0);
 
-        let is_recent =
-            wmall_runtime::clock::now_ms() < before_ms.saturating_add(UNRECORDED_GUARD_MS);
+        let is_recent = wmall_runtime::clock::now_ms()
+            < before_ms.saturating_add(FALLBACK_RESTORE_PROTECTION_MS);
         Ok(if is_recent || self.keeps_origins.load(Relaxed) {
             before_ms
         } else {
@@ -127,9 +127,9 @@ impl ClusterBucket {
         })
     }
 
-    async fn settings(&self) -> Result<Settings> {
+    async fn settings(&self) -> Result<BucketSettings> {
         let (bucket, keyring) = self.client.raw_bucket(&self.bucket).await?;
-        Ok(Settings {
+        Ok(BucketSettings {
             name: bucket.name.to_string(),
             rules: BucketRules {
                 max_bytes: None,
@@ -142,9 +142,9 @@ impl ClusterBucket {
     }
 
     /// Returns the state of this side as a destination.
-    async fn status(&self, settings: Settings) -> Result<SideStatus> {
+    async fn status(&self, settings: BucketSettings) -> Result<SideStatus> {
         let cluster = self.client.status().await?;
-        let keeps_origins = cluster.feature_level >= WHOLE_COPIES;
+        let keeps_origins = cluster.feature_level >= COPY_ORIGINS_LEVEL;
         self.keeps_origins.store(keeps_origins, Relaxed);
 
         Ok(SideStatus {
@@ -163,7 +163,7 @@ impl ClusterBucket {
         let status = self.status(self.settings().await?).await?;
         if !self.prefix.is_empty()
             && self
-                .records(self.prefix.clone(), 1)
+                .list_version_records(self.prefix.clone(), 1)
                 .try_next()
                 .await?
                 .is_none()
@@ -183,7 +183,7 @@ impl ClusterBucket {
     }
 
     pub(crate) async fn prepare(&self, wanted: &PrepareOptions<'_>) -> Result<SideStatus> {
-        check_sealed(wanted.source, self.bucket.as_str(), &self.prefix)?;
+        check_sealed_names_unchanged(wanted.source, self.bucket.as_str(), &self.prefix)?;
 
         let source = &wanted.source.settings;
         let current = match self.settings().await {
@@ -223,7 +223,7 @@ impl ClusterBucket {
         self.status(current).await
     }
 
-    async fn create(&self, wanted: &PrepareOptions<'_>) -> Result<Settings> {
+    async fn create(&self, wanted: &PrepareOptions<'_>) -> Result<BucketSettings> {
         let source = &wanted.source.settings;
         self.client
             .create_bucket(self.bucket.clone(), wanted.pool, source.rules)
@@ -245,7 +245,11 @@ impl ClusterBucket {
 
     /// Lists the versions under `prefix`. The first page has up to `limit` entries, and later pages
     /// grow up to `PAGE_SIZE`. A bucket that does not exist yet is listed as empty.
-    fn records(&self, prefix: String, limit: u32) -> BoxStream<'_, Result<VersionRecord>> {
+    fn list_version_records(
+        &self,
+        prefix: String,
+        limit: u32,
+    ) -> BoxStream<'_, Result<VersionRecord>> {
         let first = VersionListing {
             bucket: self.bucket.clone(),
             prefix,
@@ -275,7 +279,9 @@ impl ClusterBucket {
     }
 
     pub(crate) fn list(&self) -> BoxStream<'_, Result<ListingEntry>> {
-        let records = self.records(self.prefix.clone(), PAGE_SIZE).fuse();
+        let records = self
+            .list_version_records(self.prefix.clone(), PAGE_SIZE)
+            .fuse();
         let names = stream::try_unfold((records, None), move |(mut records, next)| async move {
             let latest: Option<VersionRecord> = if next.is_some() {
                 next
@@ -314,8 +320,10 @@ impl ClusterBucket {
     /// Returns an object's versions, newest first. Reads up to twice [`MAX_VERSIONS`], because a
     /// destination may have versions of its own between the copies.
     pub(crate) async fn history(&self, name: &str) -> Result<Vec<Version>> {
-        let name = self.name(name)?;
-        let mut records = self.records(name.to_string(), 2).take(2 * MAX_VERSIONS);
+        let name = self.prefixed_name(name)?;
+        let mut records = self
+            .list_version_records(name.to_string(), 2)
+            .take(2 * MAX_VERSIONS);
 
         let mut history = Vec::new();
         while let Some(record) = records
@@ -331,7 +339,7 @@ impl ClusterBucket {
     pub(crate) async fn read(&self, object: &Object) -> Result<Content<'_>> {
         let download = self
             .client
-            .get(&Source::File(file_of(object)?), None)
+            .get(&Source::File(file_id_of(object)?), None)
             .await?;
         Ok(stream::try_unfold(download, |mut download| async {
             Ok(download.next().await?.map(|bytes| (bytes, download)))
@@ -339,8 +347,8 @@ impl ClusterBucket {
         .boxed())
     }
 
-    pub(crate) async fn has_lost(&self, object: &Object) -> Result<bool> {
-        let damage = self.client.damage(file_of(object)?).await?;
+    pub(crate) async fn is_damaged(&self, object: &Object) -> Result<bool> {
+        let damage = self.client.damage(file_id_of(object)?).await?;
         Ok(!damage.damaged_pools.is_empty())
     }
 
@@ -349,10 +357,10 @@ impl ClusterBucket {
         name: &str,
         copy: &Object,
         original: &Object,
-        source: &dyn Reader,
+        source: &dyn SourceReader,
     ) -> Result<()> {
-        let name = self.name(name)?;
-        let file = file_of(copy)?;
+        let name = self.prefixed_name(name)?;
+        let file = file_id_of(copy)?;
         let damage = self.client.damage(file).await?;
         let seems_intact = damage.damaged_pools.is_empty();
 
@@ -392,7 +400,7 @@ impl ClusterBucket {
         name: &ObjectName,
         object: &Object,
         condition: Condition,
-        source: &dyn Reader,
+        source: &dyn SourceReader,
     ) -> Result<ObjectWriter> {
         let options = PutOptions {
             object: Some((self.bucket.clone(), name.clone())),
@@ -409,33 +417,38 @@ impl ClusterBucket {
         &self,
         rules: &PassRules,
         name: &str,
-        changes: &[Change],
-        source: &dyn Reader,
+        changes: &[DestinationChange],
+        source: &dyn SourceReader,
     ) -> Result<()> {
-        let name = &self.name(name)?;
+        let name = &self.prefixed_name(name)?;
         let delete = |copy: &Version| VersionChange::Delete {
-            condition: copy.condition(),
+            condition: copy.unchanged_condition(),
             bypass: false,
         };
 
         for change in changes {
             match change {
-                Change::Add(original, condition) => {
-                    self.add(rules, name, original, *condition, source).await?
+                DestinationChange::Add(original, condition) => {
+                    self.add_version(rules, name, original, *condition, source)
+                        .await?
                 }
-                Change::Relabel(copy, wanted) => self.relabel(name, copy, wanted).await?,
-                Change::Delete(copy) => {
-                    _ = none_if_not_found(self.change(name, Some(copy.id), delete(copy)).await)?
+                DestinationChange::Relabel(copy, wanted) => {
+                    self.update_tags_and_lock(name, copy, wanted).await?
                 }
-                Change::Remove(copy) => {
-                    _ = none_if_not_found(self.change(name, None, delete(copy)).await)?
+                DestinationChange::Delete(copy) => {
+                    _ = none_if_not_found(
+                        self.change_version(name, Some(copy.id), delete(copy)).await,
+                    )?
+                }
+                DestinationChange::Remove(copy) => {
+                    _ = none_if_not_found(self.change_version(name, None, delete(copy)).await)?
                 }
             }
         }
         Ok(())
     }
 
-    async fn change(
+    async fn change_version(
         &self,
         name: &ObjectName,
         version: Option<VersionId>,
@@ -448,17 +461,17 @@ impl ClusterBucket {
         self.client.change_version(target, change).await.map(drop)
     }
 
-    async fn add(
+    async fn add_version(
         &self,
         rules: &PassRules,
         name: &ObjectName,
         original: &Version,
         condition: Condition,
-        source: &dyn Reader,
+        source: &dyn SourceReader,
     ) -> Result<()> {
         let Some(object) = &original.object else {
             return self
-                .change(name, None, VersionChange::CopyMarker(original.origin))
+                .change_version(name, None, VersionChange::CopyMarker(original.origin))
                 .await;
         };
         let writer = self.upload(name, object, condition, source).await?;
@@ -496,7 +509,12 @@ impl ClusterBucket {
     }
 
     /// Updates a copy's retention and tags, and adds a legal hold. It never releases a hold.
-    async fn relabel(&self, name: &ObjectName, copy: &Version, wanted: &Properties) -> Result<()> {
+    async fn update_tags_and_lock(
+        &self,
+        name: &ObjectName,
+        copy: &Version,
+        wanted: &Properties,
+    ) -> Result<()> {
         let held = &copy.properties;
         let retention = wanted.lock.retention;
         let changes = [
@@ -509,7 +527,7 @@ impl ClusterBucket {
         ];
 
         for change in changes.into_iter().flatten() {
-            self.change(name, Some(copy.id), change).await?;
+            self.change_version(name, Some(copy.id), change).await?;
         }
         Ok(())
     }

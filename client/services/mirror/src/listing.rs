@@ -8,11 +8,11 @@ use futures_util::{Stream, StreamExt, TryStreamExt};
 use crate::object::{ListingEntry, Result};
 
 /// A name's entries in the two listings. At least one is set.
-pub(crate) type Pair = (Option<ListingEntry>, Option<ListingEntry>);
+pub(crate) type ListingEntryPair = (Option<ListingEntry>, Option<ListingEntry>);
 
-pub(crate) fn paired(
+pub(crate) fn pair_by_name(
     listings: [BoxStream<'_, Result<ListingEntry>>; 2],
-) -> impl Stream<Item = Result<Pair>> {
+) -> impl Stream<Item = Result<ListingEntryPair>> {
     stream::try_unfold(
         listings.map(|listing| (listing.fuse(), None::<ListingEntry>)),
         |mut sides| async {

@@ -45,7 +45,7 @@ pub(crate) struct Object {
 
 impl Object {
     /// Returns this object at another location of an S3 service.
-    pub(crate) fn at(&self, path: &object_store::path::Path) -> Self {
+    pub(crate) fn with_s3_path(&self, path: &object_store::path::Path) -> Self {
         Self {
             s3_path: Some(path.clone()),
             s3_etag: None,
@@ -96,7 +96,7 @@ impl Version {
     }
 
     /// Returns the write condition that holds while this version's content is unchanged.
-    pub(crate) fn condition(&self) -> Condition {
+    pub(crate) fn unchanged_condition(&self) -> Condition {
         let cid = self.object.as_ref().and_then(|object| object.cid);
         cid.map_or(Condition::Absent, Condition::Match)
     }
@@ -111,7 +111,7 @@ impl Version {
 
 /// A change to a name's history in the destination.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Change {
+pub(crate) enum DestinationChange {
     /// Stores this version of the source. In a cluster, the condition protects a concurrent write
     /// from being replaced.
     Add(Version, Condition),
@@ -124,7 +124,7 @@ pub(crate) enum Change {
 }
 
 /// Reads an object of the mirror's source.
-pub(crate) trait Reader: Sync {
+pub(crate) trait SourceReader: Sync {
     fn open<'a>(
         &'a self,
         object: &'a Object,
@@ -133,7 +133,7 @@ pub(crate) trait Reader: Sync {
 
 /// The settings of a bucket that a mirror copies along with the objects.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Settings {
+pub(crate) struct BucketSettings {
     pub(crate) name: String,
     pub(crate) rules: BucketRules,
     pub(crate) keyring: Option<Vec<u8>>,
@@ -143,7 +143,7 @@ pub(crate) struct Settings {
 /// The state of a side at the start of a pass.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SideStatus {
-    pub(crate) settings: Settings,
+    pub(crate) settings: BucketSettings,
     /// The side's prefix within its bucket or, on an S3 service, within the mirror.
     pub(crate) directory: String,
     /// Whether the mirror can read the noncurrent versions of a source, or add them to a destination.
@@ -168,7 +168,7 @@ pub(crate) struct PrepareOptions<'a> {
 /// Returns the keyring that the destination must have. With `keeps_newer`, the destination keeps
 /// its `current` keyring if that is newer than the source's.
 pub(crate) fn choose_keyring(
-    source: &Settings,
+    source: &BucketSettings,
     current: Option<&[u8]>,
     keeps_newer: bool,
 ) -> Result<Option<Vec<u8>>> {
@@ -205,8 +205,12 @@ fn check_keyring(name: &str, current: Option<&[u8]>, next: Option<&[u8]>) -> Res
 
 /// Rejects copying a sealed bucket to another bucket name or prefix. The names of a sealed object
 /// and of its bucket are authenticated with its content, so the copy would be unreadable.
-pub(crate) fn check_sealed(source: &SideStatus, bucket: &str, directory: &str) -> Result<()> {
-    let Settings { name, keyring, .. } = &source.settings;
+pub(crate) fn check_sealed_names_unchanged(
+    source: &SideStatus,
+    bucket: &str,
+    directory: &str,
+) -> Result<()> {
+    let BucketSettings { name, keyring, .. } = &source.settings;
     if keyring.is_none() || name == bucket && source.directory == directory {
         return Ok(());
     }

@@ -6,14 +6,16 @@ use std::time::{Duration, Instant};
 
 use futures_util::TryStreamExt;
 use tokio::sync::Semaphore;
-use wmall_proto::copies::UNMONITORED;
+use wmall_proto::copies::UNMONITORED_MAX_LAG_MS;
 use wmall_proto::health::MirrorReport;
 use wmall_proto::{ErrorCode, PoolName};
 use wmall_runtime::clock::now_ms;
 
 use crate::index::MatchIndex;
-use crate::listing::{Pair, paired};
-use crate::object::{Change, ListingEntry, Object, PrepareOptions, Result, Version, cid_of, error};
+use crate::listing::{ListingEntryPair, pair_by_name};
+use crate::object::{
+    DestinationChange, ListingEntry, Object, PrepareOptions, Result, Version, cid_of, error,
+};
 use crate::plan::{Conflict, IfNewer, NamePlan, PassRules, plan};
 use crate::s3::{PART_BYTES, nested_mirror};
 use crate::side::Side;
@@ -23,9 +25,9 @@ use crate::summary::{MirrorSummary, Omissions};
 const CONCURRENT_OBJECTS: usize = 32;
 /// Objects of at least `PART_BYTES` that are copied at the same time.
 const CONCURRENT_LARGE_OBJECTS: u64 = 4;
-const MAX_REPORTED_NAME: usize = 180;
+const MAX_REPORTED_MIRROR_NAME_BYTES: usize = 180;
 /// After this many failures in a row, a pass checks that both sides still respond.
-const FAILURES_PER_CHECK: u64 = 32;
+const FAILURES_BEFORE_CONNECTIVITY_CHECK: u64 = 32;
 
 /// How a mirror works.
 #[derive(Debug, Clone, Default)]
@@ -161,9 +163,9 @@ impl Mirror {
         if summary.failed == 0 && !outcome.has_vanished {
             self.check_removals(outcome.removals, &summary)?;
             for name in surplus {
-                match Box::pin(self.remove(&rules, &name)).await {
+                match Box::pin(self.apply_removals(&rules, &name)).await {
                     Ok(count) => summary.removed += count,
-                    Err(why) => summary.fail(name, &why),
+                    Err(why) => summary.record_failure(name, &why),
                 }
             }
         }
@@ -171,7 +173,7 @@ impl Mirror {
         if summary.failed + summary.newer == 0
             && let Err(why) = self.report(&rules, Some(started.elapsed())).await
         {
-            summary.fail("(the report for `wmall health`)".into(), &why);
+            summary.record_failure("(the report for `wmall health`)".into(), &why);
         }
 
         Ok(summary)
@@ -180,9 +182,9 @@ impl Mirror {
     /// Compares and copies all names. Returns the summed outcome, and the names with pending
     /// removals up to the `max_delete` limit.
     async fn copy_all(&self, rules: &PassRules) -> Result<(PassOutcome, Vec<String>)> {
-        let pairs = paired([self.source.list(), self.destination.list()]);
+        let pairs = pair_by_name([self.source.list(), self.destination.list()]);
         let outcomes =
-            pairs.map_ok(|pair| async move { Ok(Box::pin(self.handle(rules, pair)).await) });
+            pairs.map_ok(|pair| async move { Ok(Box::pin(self.mirror_name(rules, pair)).await) });
         let mut outcomes = std::pin::pin!(outcomes.try_buffer_unordered(CONCURRENT_OBJECTS));
 
         let mut all = PassOutcome::default();
@@ -201,11 +203,11 @@ impl Mirror {
                 }
                 Err(why) => {
                     failures_in_a_row += 1;
-                    all.summary.fail(name, &why);
+                    all.summary.record_failure(name, &why);
                 }
             }
 
-            if failures_in_a_row == FAILURES_PER_CHECK {
+            if failures_in_a_row == FAILURES_BEFORE_CONNECTIVITY_CHECK {
                 failures_in_a_row = 0;
                 self.prepare().await?;
             }
@@ -226,7 +228,7 @@ impl Mirror {
     ///
     /// The name includes the deletion mode. A pass checks only the copies that it might delete, so
     /// a run that deletes more must not rely on that record.
-    fn pass_name(&self) -> String {
+    fn reconciliation_record_name(&self) -> String {
         let mode = match self.options.max_delete {
             None => "+",
             Some(_) if self.deletes_versions() => "-",
@@ -252,7 +254,7 @@ impl Mirror {
         let is_recovery =
             (repair || if_newer != IfNewer::Fail) && max_lag.is_none() && max_delete.is_none();
         if !is_recovery && !dry_run {
-            self.source.check_reviewed().await?;
+            self.source.check_restore_reviewed().await?;
         }
 
         let source = self.source.status().await?;
@@ -267,7 +269,7 @@ impl Mirror {
 
         let unreconciled_before_ms = self
             .source
-            .unreconciled_before_ms(Some(&self.pass_name()))
+            .unreconciled_before_ms(Some(&self.reconciliation_record_name()))
             .await?;
         let revived_before_ms = match if_newer {
             IfNewer::Keep => self.destination.unreconciled_before_ms(None).await?,
@@ -297,20 +299,29 @@ impl Mirror {
         };
         if rules.unreconciled_before_ms > 0 {
             self.source
-                .report(&self.pass_name(), report(UNMONITORED))
+                .report(
+                    &self.reconciliation_record_name(),
+                    report(UNMONITORED_MAX_LAG_MS),
+                )
                 .await?;
         }
 
         let Some(max_lag) = self.options.max_lag else {
             return Ok(());
         };
-        let name = &self.name[..self.name.floor_char_boundary(MAX_REPORTED_NAME)];
+        let name = &self.name[..self
+            .name
+            .floor_char_boundary(MAX_REPORTED_MIRROR_NAME_BYTES)];
         let report = report(max_lag.as_millis() as u64);
         let to_source = self.source.report(name, report.clone()).await;
         to_source.and(self.destination.report(name, report).await)
     }
 
-    async fn handle(&self, rules: &PassRules, pair: Pair) -> (String, Result<PassOutcome>) {
+    async fn mirror_name(
+        &self,
+        rules: &PassRules,
+        pair: ListingEntryPair,
+    ) -> (String, Result<PassOutcome>) {
         match pair {
             (_, copy) if self.options.repair => {
                 let name = copy.map(|copy| copy.name).unwrap_or_default();
@@ -331,7 +342,10 @@ impl Mirror {
 
     /// Returns a name's history in the source and in the destination.
     async fn histories(&self, name: &str) -> Result<(Vec<Version>, Vec<Version>)> {
-        tokio::try_join!(self.source.history(name), self.destination.copies(name))
+        tokio::try_join!(
+            self.source.source_versions(name),
+            self.destination.destination_versions(name)
+        )
     }
 
     /// Builds an outcome from the plan's pending removals, omissions and conflict.
@@ -353,7 +367,9 @@ impl Mirror {
             Conflict::Newer => "the destination has newer data",
         };
         match self.options.if_newer {
-            IfNewer::Fail => summary.fail(name.into(), &error(ErrorCode::Unsafe, reason, "")),
+            IfNewer::Fail => {
+                summary.record_failure(name.into(), &error(ErrorCode::Unsafe, reason, ""))
+            }
             _ => summary.kept.push(name.into()),
         }
         outcome
@@ -438,7 +454,7 @@ impl Mirror {
 
         let plan = plan(rules, &originals, &copies, now_ms());
         let mut outcome = self.outcome_of(name, &plan);
-        self.execute(rules, name, &plan, &mut outcome.summary)
+        self.execute_plan(rules, name, &plan, &mut outcome.summary)
             .await?;
 
         let summary = &mut outcome.summary;
@@ -474,27 +490,27 @@ impl Mirror {
                 .find(|original| original.object.as_ref().is_some_and(is_same))
             {
                 Some(original) => plan.matches.push((original.clone(), copy)),
-                None if self.destination.has_lost(stored).await? => {
+                None if self.destination.is_damaged(stored).await? => {
                     let reason = format!(
                         "version {} is lost, and the source has no copy of it",
                         copy.id
                     );
                     outcome
                         .summary
-                        .fail(name.into(), &error(ErrorCode::NotFound, reason, ""));
+                        .record_failure(name.into(), &error(ErrorCode::NotFound, reason, ""));
                 }
                 None => {}
             }
         }
 
         let summary = &mut outcome.summary;
-        self.execute(rules, name, &plan, summary).await?;
+        self.execute_plan(rules, name, &plan, summary).await?;
         summary.unchanged = u64::from(summary.copied + summary.failed == 0);
         Ok(outcome)
     }
 
     /// Repairs the damaged copies of a name, and makes the changes that remove nothing.
-    async fn execute(
+    async fn execute_plan(
         &self,
         rules: &PassRules,
         name: &str,
@@ -525,7 +541,7 @@ impl Mirror {
 
         for change in &plan.changes {
             match change {
-                Change::Add(
+                DestinationChange::Add(
                     Version {
                         object: Some(object),
                         ..
@@ -552,7 +568,7 @@ impl Mirror {
     }
 
     async fn is_intact(&self, rules: &PassRules, original: &Object, copy: &Object) -> Result<bool> {
-        if rules.destination.has_lost_chunks && self.destination.has_lost(copy).await? {
+        if rules.destination.has_lost_chunks && self.destination.is_damaged(copy).await? {
             return Ok(false);
         }
         if !self.options.verify {
@@ -595,7 +611,7 @@ impl Mirror {
     }
 
     /// Compares a name again, applies its removals, and returns their number.
-    async fn remove(&self, rules: &PassRules, name: &str) -> Result<u64> {
+    async fn apply_removals(&self, rules: &PassRules, name: &str) -> Result<u64> {
         let (originals, copies) = self.histories(name).await?;
         let plan = plan(rules, &originals, &copies, now_ms());
         if self.options.dry_run {
@@ -607,12 +623,12 @@ impl Mirror {
             || plan
                 .changes
                 .iter()
-                .any(|change| matches!(change, Change::Add(..)))
+                .any(|change| matches!(change, DestinationChange::Add(..)))
         {
             return Ok(0);
         }
 
-        self.source.check_reviewed().await?;
+        self.source.check_restore_reviewed().await?;
         self.destination
             .apply(rules, name, &plan.removals, &self.source)
             .await?;

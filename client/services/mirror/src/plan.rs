@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use wmall_proto::rpc::Condition;
 use wmall_proto::versions::{LockMode, ObjectLock, Properties};
 
-use crate::object::{Change, MAX_VERSIONS, SideStatus, Version};
+use crate::object::{DestinationChange, MAX_VERSIONS, SideStatus, Version};
 use crate::summary::Omissions;
 
 /// A retention that ends sooner than this is not copied, because it could expire during the copy.
@@ -58,16 +58,16 @@ pub(crate) enum Conflict {
 pub(crate) struct NamePlan {
     /// The changes that apply at once. They are ordered newest first, so that readers of the
     /// destination never see an outdated version.
-    pub(crate) changes: Vec<Change>,
+    pub(crate) changes: Vec<DestinationChange>,
     /// The changes that delete or hide content. They wait until everything has been copied.
-    pub(crate) removals: Vec<Change>,
+    pub(crate) removals: Vec<DestinationChange>,
     /// Each original that has a copy, with that copy.
     pub(crate) matches: Vec<(Version, Version)>,
     pub(crate) conflict: Option<Conflict>,
     pub(crate) omitted: Omissions,
 }
 
-fn current(history: &[Version]) -> Option<&Version> {
+fn current_object_version(history: &[Version]) -> Option<&Version> {
     history.first().filter(|latest| latest.object.is_some())
 }
 
@@ -118,14 +118,14 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn may_be_forgotten(&self, copy: &Version) -> bool {
+    fn may_be_lost_in_source_restore(&self, copy: &Version) -> bool {
         copy.written_ms() < self.rules.unreconciled_before_ms
             && self.rules.if_newer != IfNewer::Replace
     }
 
     /// Records that a copy stays although the source differs.
     fn record_conflict(&mut self, copy: &Version) {
-        let conflict = if self.may_be_forgotten(copy) {
+        let conflict = if self.may_be_lost_in_source_restore(copy) {
             Conflict::Forgotten
         } else {
             Conflict::Newer
@@ -135,7 +135,7 @@ impl Planner<'_> {
 
     /// Returns whether the source's current object should replace `copy`, although `copy` has the
     /// later write time.
-    fn overrides(&self, copy: &Version) -> bool {
+    fn may_replace_newer_copy(&self, copy: &Version) -> bool {
         let rules = self.rules;
         let was_deleted = rules.deletes && rules.source.has_history;
         match rules.if_newer {
@@ -143,7 +143,7 @@ impl Planner<'_> {
             IfNewer::Keep => false,
             IfNewer::Fail => {
                 rules.knows_restores
-                    && !self.may_be_forgotten(copy)
+                    && !self.may_be_lost_in_source_restore(copy)
                     && (copy.is_undated || was_deleted)
             }
         }
@@ -157,17 +157,23 @@ impl Planner<'_> {
             .filter(|version| version.object.is_some());
         self.plan.omitted.versions += noncurrent.count() as u64;
 
-        match (current(originals), current(copies)) {
+        match (
+            current_object_version(originals),
+            current_object_version(copies),
+        ) {
             (Some(original), Some(copy)) if copy.has_content_of(original) => {
                 self.keep_and_relabel(original, copy)
             }
             (Some(original), Some(copy))
-                if copy.written_ms() > original.written_ms() && !self.overrides(copy) =>
+                if copy.written_ms() > original.written_ms()
+                    && !self.may_replace_newer_copy(copy) =>
             {
                 self.record_conflict(copy)
             }
-            (Some(original), _) => self.add_on_top(original, copies),
-            (None, Some(copy)) if self.rules.deletes => self.remove(copy, Change::Remove),
+            (Some(original), _) => self.add_as_latest_version(original, copies),
+            (None, Some(copy)) if self.rules.deletes => {
+                self.remove(copy, DestinationChange::Remove)
+            }
             (None, _) => {}
         }
     }
@@ -180,7 +186,7 @@ impl Planner<'_> {
         // Versions are normally matched by their write time, `origin`. A copy made before
         // versioning was enabled, or by an earlier release, has a different time than its original.
         // It may still match the latest original by content.
-        let stand_in = current(copies).filter(|copy| {
+        let stand_in = current_object_version(copies).filter(|copy| {
             originals
                 .iter()
                 .all(|original| original.origin != copy.origin)
@@ -194,7 +200,7 @@ impl Planner<'_> {
             let stand_in = stand_in.filter(|copy| position == 0 && copy.origin > original.origin);
             let copy = surplus.get(&original.origin).copied().or(stand_in);
             let hides = position < markers_on_top
-                && current(copies).is_some_and(|copy| copy.origin < original.origin);
+                && current_object_version(copies).is_some_and(|copy| copy.origin < original.origin);
 
             match copy.filter(|copy| copy.has_content_of(original)) {
                 Some(copy) => {
@@ -204,13 +210,16 @@ impl Planner<'_> {
                 // This delete marker would hide the destination's current object, but the source
                 // was restored from a backup. A user may have undeleted the object after that
                 // backup, so report a conflict.
-                None if hides && self.rules.deletes && self.may_be_forgotten(original) => {
+                None if hides
+                    && self.rules.deletes
+                    && self.may_be_lost_in_source_restore(original) =>
+                {
                     self.record_conflict(original)
                 }
                 None if hides && self.rules.deletes => self
                     .plan
                     .removals
-                    .push(Change::Add(original.clone(), Condition::None)),
+                    .push(DestinationChange::Add(original.clone(), Condition::None)),
                 // With `Keep` the later write wins, even if it is a delete marker.
                 None if hides && self.rules.if_newer != IfNewer::Keep => {}
                 None => {
@@ -225,7 +234,7 @@ impl Planner<'_> {
             .iter()
             .filter(|copy| copy.origin >= oldest && surplus.contains_key(&copy.origin))
         {
-            self.drop_surplus(copy, originals);
+            self.plan_surplus_version(copy, originals);
         }
 
         if !self.rules.deletes_versions {
@@ -242,28 +251,30 @@ impl Planner<'_> {
                 .first()
                 .is_none_or(|latest| latest.origin < copy.origin)
         };
-        let Some(copy) = current(copies).filter(is_surplus) else {
+        let Some(copy) = current_object_version(copies).filter(is_surplus) else {
             return;
         };
 
-        match current(originals) {
+        match current_object_version(originals) {
             Some(original) if copy.has_content_of(original) => {}
-            Some(original) if self.overrides(copy) => self.add_on_top(original, copies),
+            Some(original) if self.may_replace_newer_copy(copy) => {
+                self.add_as_latest_version(original, copies)
+            }
             Some(_) if !self.rules.deletes => self.plan.omitted.removals += 1,
             Some(_) => self.record_conflict(copy),
             None if !self.rules.deletes => {}
             None if self.is_protected_as_newer(copy, originals) => self.record_conflict(copy),
-            None => self.remove(copy, Change::Remove),
+            None => self.remove(copy, DestinationChange::Remove),
         }
     }
 
     fn is_protected_as_newer(&self, copy: &Version, originals: &[Version]) -> bool {
         let is_newer = |latest: &Version| latest.origin < copy.origin;
-        originals.first().is_some_and(is_newer) && !self.overrides(copy)
+        originals.first().is_some_and(is_newer) && !self.may_replace_newer_copy(copy)
     }
 
     /// Decides whether to delete a version that only the destination has.
-    fn drop_surplus(&mut self, copy: &Version, originals: &[Version]) {
+    fn plan_surplus_version(&mut self, copy: &Version, originals: &[Version]) {
         let lock = copy.properties.lock;
         let is_locked = lock.legal_hold
             || lock
@@ -271,22 +282,28 @@ impl Planner<'_> {
                 .is_some_and(|retention| retention.binds(self.now_ms, false));
         let may_uncover = self.rules.if_newer != IfNewer::Keep
             || copy.written_ms() < self.rules.revived_before_ms;
-        let is_undeleted =
-            may_uncover && current(originals).is_some_and(|original| original.origin < copy.origin);
+        let is_undeleted = may_uncover
+            && current_object_version(originals)
+                .is_some_and(|original| original.origin < copy.origin);
 
         match copy.object {
-            None if is_undeleted && self.may_be_forgotten(copy) => self.record_conflict(copy),
-            None if is_undeleted => self.plan.changes.push(Change::Delete(copy.clone())),
+            None if is_undeleted && self.may_be_lost_in_source_restore(copy) => {
+                self.record_conflict(copy)
+            }
+            None if is_undeleted => self
+                .plan
+                .changes
+                .push(DestinationChange::Delete(copy.clone())),
             _ if !self.rules.deletes_versions => {}
 
             Some(_) if is_locked && self.rules.enforces_locks => self.plan.omitted.removals += 1,
             _ if self.is_protected_as_newer(copy, originals) => self.record_conflict(copy),
-            _ => self.remove(copy, Change::Delete),
+            _ => self.remove(copy, DestinationChange::Delete),
         }
     }
 
-    fn remove(&mut self, copy: &Version, change: fn(Version) -> Change) {
-        if self.may_be_forgotten(copy) {
+    fn remove(&mut self, copy: &Version, change: fn(Version) -> DestinationChange) {
+        if self.may_be_lost_in_source_restore(copy) {
             self.record_conflict(copy);
         } else {
             self.plan.removals.push(change(copy.clone()));
@@ -295,14 +312,16 @@ impl Planner<'_> {
 
     /// Plans to add `original` as the destination's latest version. If an existing copy has a later
     /// write time, the new version gets a time just after it.
-    fn add_on_top(&mut self, original: &Version, copies: &[Version]) {
+    fn add_as_latest_version(&mut self, original: &Version, copies: &[Version]) {
         let latest = copies
             .first()
             .filter(|_| self.rules.destination.has_history);
         let origin = original
             .origin
             .max(latest.map_or(0, |copy| copy.origin + 1));
-        let condition = copies.first().map_or(Condition::Absent, Version::condition);
+        let condition = copies
+            .first()
+            .map_or(Condition::Absent, Version::unchanged_condition);
 
         self.add(
             Version {
@@ -315,7 +334,9 @@ impl Planner<'_> {
 
     fn add(&mut self, mut original: Version, condition: Condition) {
         original.properties = self.storable_properties(&original);
-        self.plan.changes.push(Change::Add(original, condition));
+        self.plan
+            .changes
+            .push(DestinationChange::Add(original, condition));
     }
 
     fn without_expiring_retention(&self, mut lock: ObjectLock) -> ObjectLock {
@@ -346,7 +367,7 @@ impl Planner<'_> {
             ..self.storable_properties(original)
         };
 
-        if self.rules.enforces_locks || self.may_be_forgotten(copy) {
+        if self.rules.enforces_locks || self.may_be_lost_in_source_restore(copy) {
             let lock = extend_lock(held.lock, wanted.lock, self.now_ms);
             let mode = |lock: ObjectLock| lock.retention.map(|retention| retention.mode);
             let is_weaker = mode(wanted.lock) == Some(LockMode::Compliance)
@@ -361,7 +382,7 @@ impl Planner<'_> {
         // Tags have no timestamp. If they differ after the source's metadata was restored, the
         // copy's tags may be the newer ones, so keep them.
         if wanted.tags != held.tags && !held.tags.is_empty() {
-            let may_be_forgotten = self.may_be_forgotten(copy);
+            let may_be_forgotten = self.may_be_lost_in_source_restore(copy);
             if may_be_forgotten {
                 self.record_conflict(copy);
             }
@@ -376,7 +397,7 @@ impl Planner<'_> {
         if wanted != *held || copy.is_misplaced {
             self.plan
                 .changes
-                .push(Change::Relabel(copy.clone(), wanted));
+                .push(DestinationChange::Relabel(copy.clone(), wanted));
         }
         self.plan.matches.push((original.clone(), copy.clone()));
     }

@@ -15,11 +15,11 @@ use wmall_client_store::ClientError;
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::{ErrorCode, codec};
 
-use crate::listing::paired;
+use crate::listing::pair_by_name;
 use crate::object::{Content, ListingEntry, Object, Result, Version, cid_of, error};
 use crate::s3_foreign::{MAX_RETRIES, RETRY_TIMEOUT, RawS3Client, lock_of};
 use crate::s3_format::{
-    INTERNAL_DIRECTORY, foreign_attributes, key_of, name_of, native_attributes,
+    INTERNAL_DIRECTORY, foreign_attributes, name_to_s3_key, native_attributes, s3_key_to_name,
 };
 use crate::s3_responses::{Connector, RawHeaders};
 
@@ -33,16 +33,16 @@ const MAX_KEY_BYTES: usize = 1024;
 const SETTINGS_FILE: &str = "bucket.json";
 
 // Keys of the user metadata that the mirror stores with each object.
-const CID: &str = "wmall-cid";
-const ORIGIN: &str = "wmall-origin";
-const CHUNK_SIZE: &str = "wmall-chunk-size";
-const ATTRIBUTES: &str = "wmall-attributes";
-const ATTRIBUTES_HASH: &str = "wmall-attributes-hash";
+const CID_METADATA_KEY: &str = "wmall-cid";
+const ORIGIN_METADATA_KEY: &str = "wmall-origin";
+const CHUNK_SIZE_METADATA_KEY: &str = "wmall-chunk-size";
+const ATTRIBUTES_METADATA_KEY: &str = "wmall-attributes";
+const ATTRIBUTES_HASH_METADATA_KEY: &str = "wmall-attributes-hash";
 
 const CREDENTIALS_HINT: &str =
     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL or AWS_REGION";
 
-fn failed(why: object_store::Error) -> ClientError {
+fn to_client_error(why: object_store::Error) -> ClientError {
     use object_store::Error as E;
     let (code, hint) = match why {
         E::PermissionDenied { .. } | E::Unauthenticated { .. } => (
@@ -72,15 +72,15 @@ fn failed(why: object_store::Error) -> ClientError {
 fn none_if_not_found<T>(result: object_store::Result<T>) -> Result<Option<T>> {
     match result {
         Err(object_store::Error::NotFound { .. }) => Ok(None),
-        result => result.map(Some).map_err(failed),
+        result => result.map(Some).map_err(to_client_error),
     }
 }
 
 fn path(key: String) -> Result<Path> {
-    Path::parse(key).map_err(|why| failed(why.into()))
+    Path::parse(key).map_err(|why| to_client_error(why.into()))
 }
 
-pub(crate) fn damaged(what: &str) -> ClientError {
+pub(crate) fn corruption_error(what: &str) -> ClientError {
     error(
         ErrorCode::Corrupt,
         format!("{what} on the S3 service is damaged"),
@@ -169,9 +169,9 @@ impl S3Bucket {
             None => builder.with_checksum_algorithm(Checksum::SHA256),
         };
 
-        let store = builder.clone().build().map_err(failed)?;
-        let service =
-            RawS3Client::new(&builder, &store, endpoint.as_deref(), bucket).map_err(failed)?;
+        let store = builder.clone().build().map_err(to_client_error)?;
+        let service = RawS3Client::new(&builder, &store, endpoint.as_deref(), bucket)
+            .map_err(to_client_error)?;
         Ok(Self {
             store,
             prefix,
@@ -210,12 +210,12 @@ impl S3Bucket {
 
     /// Returns the path of a name's current object.
     pub(crate) fn object_path(&self, name: &str) -> Result<Path> {
-        path(format!("{}{}", self.prefix, key_of(name)))
+        path(format!("{}{}", self.prefix, name_to_s3_key(name)))
     }
 
     /// Returns the path of the record that lists a name's versions.
     pub(crate) fn record_path(&self, name: &str) -> Result<Path> {
-        path(self.records_prefix() + &key_of(name))
+        path(self.records_prefix() + &name_to_s3_key(name))
     }
 
     fn records_prefix(&self) -> String {
@@ -224,7 +224,7 @@ impl S3Bucket {
 
     /// Returns the path of a noncurrent version's content.
     pub(crate) fn archive_path(&self, name: &str, origin: u64) -> Result<Path> {
-        let hash = blake3::hash(format!("{}{}", self.directory(), key_of(name)).as_bytes());
+        let hash = blake3::hash(format!("{}{}", self.directory(), name_to_s3_key(name)).as_bytes());
         path(self.internal_key(&format!("versions/{hash}-{origin}")))
     }
 
@@ -233,7 +233,7 @@ impl S3Bucket {
             return Ok(None);
         }
         match none_if_not_found(self.store.get(path).await)? {
-            Some(found) => found.bytes().await.map(Some).map_err(failed),
+            Some(found) => found.bytes().await.map(Some).map_err(to_client_error),
             None => Ok(None),
         }
     }
@@ -251,19 +251,19 @@ impl S3Bucket {
             .put(path, bytes.into())
             .await
             .map(drop)
-            .map_err(failed)
+            .map_err(to_client_error)
     }
 
     fn list_under(&self, prefix: String) -> BoxStream<'_, Result<ListingEntry>> {
         let all = stream::iter([path(prefix.clone())])
-            .map_ok(|prefix| self.store.list(Some(&prefix)).map_err(failed))
+            .map_ok(|prefix| self.store.list(Some(&prefix)).map_err(to_client_error))
             .try_flatten();
         all.try_filter_map(move |meta| {
             let name = meta
                 .location
                 .as_ref()
                 .strip_prefix(&prefix)
-                .and_then(name_of);
+                .and_then(s3_key_to_name);
             std::future::ready(Ok(name.map(|name| ListingEntry {
                 name,
                 is_empty: meta.size == 0,
@@ -281,7 +281,7 @@ impl S3Bucket {
             return objects;
         }
 
-        let pairs = paired([objects, self.list_under(self.records_prefix())]);
+        let pairs = pair_by_name([objects, self.list_under(self.records_prefix())]);
         pairs
             .try_filter_map(|pair| {
                 std::future::ready(Ok(match pair {
@@ -316,14 +316,15 @@ impl S3Bucket {
                 .get(&Attribute::Metadata(name.into()))
                 .map(|value| value.to_string())
         };
-        let invalid = || damaged("the object's metadata");
+        let invalid = || corruption_error("the object's metadata");
 
         let stored_at = head.meta.last_modified.timestamp_micros().max(1) as u64;
         let mut version = Version {
-            origin: user_metadata(ORIGIN)
+            origin: user_metadata(ORIGIN_METADATA_KEY)
                 .and_then(|text| text.parse().ok())
                 .unwrap_or(stored_at),
-            is_undated: user_metadata(CID).is_some() && user_metadata(ORIGIN).is_none(),
+            is_undated: user_metadata(CID_METADATA_KEY).is_some()
+                && user_metadata(ORIGIN_METADATA_KEY).is_none(),
             ..Version::default()
         };
         let object = version.object.insert(Object {
@@ -335,7 +336,7 @@ impl S3Bucket {
             s3_path: Some(location.clone()),
         });
 
-        let Some(cid) = user_metadata(CID) else {
+        let Some(cid) = user_metadata(CID_METADATA_KEY) else {
             let RawHeaders(headers) = head.extensions.get().cloned().unwrap_or_default();
             object.attributes = Some(foreign_attributes(
                 object.s3_etag.as_deref().unwrap_or_default(),
@@ -346,11 +347,14 @@ impl S3Bucket {
         };
 
         object.cid = Some(cid.parse().map_err(|_| invalid())?);
-        object.chunk_size = user_metadata(CHUNK_SIZE)
+        object.chunk_size = user_metadata(CHUNK_SIZE_METADATA_KEY)
             .and_then(|size| size.parse().ok())
             .ok_or_else(invalid)?;
 
-        let encoded = match (user_metadata(ATTRIBUTES), user_metadata(ATTRIBUTES_HASH)) {
+        let encoded = match (
+            user_metadata(ATTRIBUTES_METADATA_KEY),
+            user_metadata(ATTRIBUTES_HASH_METADATA_KEY),
+        ) {
             (Some(text), _) => BASE64.decode(text.as_bytes()).ok(),
             (None, Some(hash)) => self
                 .read_internal(&self.attributes_path(&hash)?)
@@ -387,7 +391,10 @@ impl S3Bucket {
             };
             async move { self.store.get_opts(&path, options).await?.bytes().await }
         });
-        stream::iter(parts).buffered(2).map_err(failed).boxed()
+        stream::iter(parts)
+            .buffered(2)
+            .map_err(to_client_error)
+            .boxed()
     }
 
     /// Builds the S3 metadata of a copy. Attributes that are too large for it are uploaded as a
@@ -401,19 +408,22 @@ impl S3Bucket {
         let mut set = |name: &'static str, value: String| {
             drop(all.insert(Attribute::Metadata(name.into()), value.into()))
         };
-        object.cid.iter().for_each(|cid| set(CID, cid.to_string()));
-        set(ORIGIN, origin.to_string());
-        set(CHUNK_SIZE, object.chunk_size.to_string());
+        object
+            .cid
+            .iter()
+            .for_each(|cid| set(CID_METADATA_KEY, cid.to_string()));
+        set(ORIGIN_METADATA_KEY, origin.to_string());
+        set(CHUNK_SIZE_METADATA_KEY, object.chunk_size.to_string());
 
         match object.attributes.as_ref().map(codec::encode) {
             Some(bytes) if bytes.len() <= MAX_INLINE_BYTES => {
-                set(ATTRIBUTES, BASE64.encode(&bytes))
+                set(ATTRIBUTES_METADATA_KEY, BASE64.encode(&bytes))
             }
             Some(bytes) => {
                 let hash = blake3::hash(&bytes).to_string();
                 self.write_internal(&self.attributes_path(&hash)?, bytes)
                     .await?;
-                set(ATTRIBUTES_HASH, hash);
+                set(ATTRIBUTES_HASH_METADATA_KEY, hash);
             }
             None => {}
         }
@@ -434,14 +444,14 @@ impl S3Bucket {
             self.store
                 .put_opts(path, payload, metadata.into())
                 .await
-                .map_err(failed)?;
+                .map_err(to_client_error)?;
         } else {
             let mut upload = self
                 .store
                 .put_multipart_opts(path, metadata.into())
                 .await
-                .map_err(failed)?;
-            let parts = in_parts(
+                .map_err(to_client_error)?;
+            let parts = split_into_parts(
                 content,
                 PART_BYTES.max(object.size.div_ceil(MAX_PARTS)) as usize,
             );
@@ -449,36 +459,38 @@ impl S3Bucket {
             let sent = parts
                 .try_for_each_concurrent(2, |part| {
                     let sending = upload.put_part(part);
-                    async { sending.await.map_err(failed) }
+                    async { sending.await.map_err(to_client_error) }
                 })
                 .await;
             if sent.is_err() {
                 let _ = upload.abort().await;
                 return sent;
             }
-            upload.complete().await.map_err(failed)?;
+            upload.complete().await.map_err(to_client_error)?;
         }
 
-        let written = object.at(path);
+        let written = object.with_s3_path(path);
         let cid = cid_of(self.read(&written), object.chunk_size).await?;
         if object.cid.is_none_or(|expected| expected == cid) {
             return Ok(());
         }
 
         self.invalidate(path).await?;
-        Err(damaged("the new copy"))
+        Err(corruption_error("the new copy"))
     }
 
     /// Overwrites a damaged copy with an empty object that has an invalid CID, so that it cannot
     /// pass for a good copy. The mirror may lack the right to delete it.
     pub(crate) async fn invalidate(&self, path: &Path) -> Result<()> {
-        let invalid =
-            object_store::Attributes::from_iter([(Attribute::Metadata(CID.into()), "damaged")]);
+        let invalid = object_store::Attributes::from_iter([(
+            Attribute::Metadata(CID_METADATA_KEY.into()),
+            "damaged",
+        )]);
         self.store
             .put_opts(path, PutPayload::new(), invalid.into())
             .await
             .map(drop)
-            .map_err(failed)
+            .map_err(to_client_error)
     }
 
     pub(crate) async fn remove(&self, path: &Path) -> Result<()> {
@@ -488,7 +500,7 @@ impl S3Bucket {
 
 /// Splits content into parts of exactly `size` bytes, as some services require. The last part may
 /// be shorter.
-fn in_parts(content: Content<'_>, size: usize) -> BoxStream<'_, Result<PutPayload>> {
+fn split_into_parts(content: Content<'_>, size: usize) -> BoxStream<'_, Result<PutPayload>> {
     stream::try_unfold(
         (content.fuse(), Bytes::new()),
         move |(mut content, mut rest)| async move {

@@ -20,12 +20,12 @@ use wmall_proto::versions::{DefaultRetention, LockMode, ObjectLock, Retention, T
 use crate::object::{Result, error};
 use crate::s3_responses::Connector;
 
-const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC
+const QUERY_ESCAPE_SET: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
     .remove(b'.')
     .remove(b'~');
-const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
+const PATH_ESCAPE_SET: &AsciiSet = &QUERY_ESCAPE_SET.remove(b'/');
 const DAY_MS: u64 = 86_400_000;
 
 /// Maximum number of retries of a request to an S3 service. Retries also stop after
@@ -94,7 +94,7 @@ struct Tag {
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Configuration {
+struct VersioningOrLockConfiguration {
     status: String,
     object_lock_enabled: String,
     rule: LockRule,
@@ -103,12 +103,12 @@ struct Configuration {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct LockRule {
-    default_retention: Period,
+    default_retention: RetentionPeriod,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Period {
+struct RetentionPeriod {
     mode: String,
     days: u32,
     years: u32,
@@ -238,7 +238,10 @@ impl RawS3Client {
 
     /// Returns an object's tags, or `None` if the access key may not read them.
     pub(crate) async fn tags(&self, path: &Path) -> Result<Option<Tags>> {
-        let target = format!("{}?tagging=", utf8_percent_encode(path.as_ref(), IN_PATH));
+        let target = format!(
+            "{}?tagging=",
+            utf8_percent_encode(path.as_ref(), PATH_ESCAPE_SET)
+        );
         let Some(tagging) = self.get::<Tagging>(&target).await? else {
             return Ok(None);
         };
@@ -248,12 +251,14 @@ impl RawS3Client {
     }
 
     pub(crate) async fn versioning(&self) -> Result<KnownVersioning> {
-        let locking = self.get::<Configuration>("?object-lock=").await?;
+        let locking = self
+            .get::<VersioningOrLockConfiguration>("?object-lock=")
+            .await?;
         let may_have_locks = locking.is_none();
         let locking = locking.unwrap_or_default();
 
         if locking.object_lock_enabled == "Enabled" {
-            let Period { mode, days, years } = locking.rule.default_retention;
+            let RetentionPeriod { mode, days, years } = locking.rule.default_retention;
             // Four years have 1461 days.
             let period_ms =
                 (u64::from(days) + (u64::from(years) * 1461).div_ceil(4)).saturating_mul(DAY_MS);
@@ -264,7 +269,9 @@ impl RawS3Client {
             });
         }
 
-        let configuration = self.get::<Configuration>("?versioning=").await?;
+        let configuration = self
+            .get::<VersioningOrLockConfiguration>("?versioning=")
+            .await?;
         let versioning = configuration.map(|found| match found.status.as_str() {
             "Enabled" => Versioning::Enabled,
             "Suspended" => Versioning::Suspended,
@@ -284,7 +291,7 @@ impl RawS3Client {
     /// versions.
     pub(crate) async fn count_noncurrent(&self, prefix: &str) -> Result<Option<u64>> {
         let parameter =
-            |name, value: &str| format!("&{name}={}", utf8_percent_encode(value, IN_QUERY));
+            |name, value: &str| format!("&{name}={}", utf8_percent_encode(value, QUERY_ESCAPE_SET));
         let first = format!("?versions={}", parameter("prefix", prefix));
 
         let mut count = 0;

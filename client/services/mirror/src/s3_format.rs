@@ -8,12 +8,12 @@ use wmall_proto::pool::BucketRules;
 use wmall_proto::versions::Versioning;
 use wmall_proto::{FileId, codec};
 
-use crate::object::{Object, Settings, Version};
+use crate::object::{BucketSettings, Object, Version};
 
 /// The directory of the mirror's internal objects, such as settings, records and archived versions.
 pub(crate) const INTERNAL_DIRECTORY: &str = ".wmall";
-const ESCAPE: &str = ".wmall-";
-const USER_METADATA: &str = "x-amz-meta-";
+const ESCAPE_PREFIX: &str = ".wmall-";
+const USER_METADATA_PREFIX: &str = "x-amz-meta-";
 /// Maximum total size of an object's headers that are also stored as ordinary S3 headers, for other
 /// S3 clients to read. S3 allows only 2 KiB of user metadata, and the mirror needs part of that.
 const MAX_NATIVE_BYTES: usize = 900;
@@ -27,27 +27,31 @@ const CONTENT_HEADERS: [(&str, Attribute); 5] = [
 
 fn needs_escape(segment: &str) -> bool {
     matches!(
-        segment.trim_start_matches(ESCAPE),
+        segment.trim_start_matches(ESCAPE_PREFIX),
         "" | "." | ".." | INTERNAL_DIRECTORY
     )
 }
 
 /// Escapes the segments of a name that a URL cannot carry.
-pub(crate) fn key_of(name: &str) -> String {
+pub(crate) fn name_to_s3_key(name: &str) -> String {
     Vec::from_iter(name.split('/').map(|segment| {
         format!(
             "{}{segment}",
-            if needs_escape(segment) { ESCAPE } else { "" }
+            if needs_escape(segment) {
+                ESCAPE_PREFIX
+            } else {
+                ""
+            }
         )
     }))
     .join("/")
 }
 
-/// Returns the name for a key by reversing `key_of`, or `None` for a mirror's internal objects.
-pub(crate) fn name_of(key: &str) -> Option<String> {
+/// Returns the name for a key by reversing `name_to_s3_key`, or `None` for a mirror's internal objects.
+pub(crate) fn s3_key_to_name(key: &str) -> Option<String> {
     let segments = key.split('/').map(|segment| {
         segment
-            .strip_prefix(ESCAPE)
+            .strip_prefix(ESCAPE_PREFIX)
             .filter(|rest| needs_escape(rest))
             .unwrap_or(segment)
     });
@@ -68,7 +72,7 @@ pub(crate) fn native_attributes(attributes: &Attributes) -> object_store::Attrib
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
         };
         let of_user = name
-            .strip_prefix(USER_METADATA)
+            .strip_prefix(USER_METADATA_PREFIX)
             .filter(is_token)
             .filter(|name| !name.starts_with("wmall-"));
         let fits = value.iter().all(|byte| (b' '..=b'~').contains(byte))
@@ -93,7 +97,7 @@ pub(crate) fn native_attributes(attributes: &Attributes) -> object_store::Attrib
 pub(crate) fn foreign_attributes(etag: &str, response: &hyper::HeaderMap) -> Attributes {
     let is_stored = |name: &str| {
         name == "expires"
-            || name.starts_with(USER_METADATA)
+            || name.starts_with(USER_METADATA_PREFIX)
             || CONTENT_HEADERS.iter().any(|(known, _)| *known == name)
     };
     let stored = response.iter().filter(|(name, _)| is_stored(name.as_str()));
@@ -117,12 +121,12 @@ struct StoredSettings {
 }
 
 pub(crate) fn encode_settings(
-    Settings {
+    BucketSettings {
         name,
         rules,
         keyring,
         versioning,
-    }: &Settings,
+    }: &BucketSettings,
 ) -> Vec<u8> {
     let stored = StoredSettings {
         name: name.clone(),
@@ -134,7 +138,7 @@ pub(crate) fn encode_settings(
     serde_json::to_vec(&stored).unwrap_or_default()
 }
 
-pub(crate) fn decode_settings(bytes: &[u8]) -> Option<Settings> {
+pub(crate) fn decode_settings(bytes: &[u8]) -> Option<BucketSettings> {
     let StoredSettings {
         name,
         retention_ms,
@@ -146,7 +150,7 @@ pub(crate) fn decode_settings(bytes: &[u8]) -> Option<Settings> {
         .map(|text| BASE64.decode(text.as_bytes()))
         .transpose()
         .ok()?;
-    Some(Settings {
+    Some(BucketSettings {
         name,
         rules: BucketRules {
             retention_ms,
@@ -237,11 +241,11 @@ mod tests {
             ".wmall-/.wmall-.wmall-..",
             ".wmall-x",
         ] {
-            let key = object_store::path::Path::parse(key_of(name)).unwrap();
-            assert_eq!(name_of(key.as_ref()).unwrap(), name);
+            let key = object_store::path::Path::parse(name_to_s3_key(name)).unwrap();
+            assert_eq!(s3_key_to_name(key.as_ref()).unwrap(), name);
         }
 
-        assert_eq!(key_of("a/.wmall-x"), "a/.wmall-x");
-        assert_eq!(name_of(".wmall/bucket.json"), None);
+        assert_eq!(name_to_s3_key("a/.wmall-x"), "a/.wmall-x");
+        assert_eq!(s3_key_to_name(".wmall/bucket.json"), None);
     }
 }

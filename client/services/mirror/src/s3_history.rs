@@ -9,11 +9,11 @@ use object_store::path::Path;
 use wmall_proto::ErrorCode;
 use wmall_proto::versions::Properties;
 
-use crate::object::{Change, Reader, Result, Version, cid_of};
-use crate::s3::{S3Bucket, damaged};
+use crate::object::{DestinationChange, Result, SourceReader, Version, cid_of};
+use crate::s3::{S3Bucket, corruption_error};
 use crate::s3_format::StoredVersion;
 
-pub(crate) struct History<'a> {
+pub(crate) struct S3VersionHistory<'a> {
     bucket: &'a S3Bucket,
     name: &'a str,
     object_path: Path,
@@ -24,7 +24,7 @@ pub(crate) struct History<'a> {
     pub(crate) versions: Vec<Version>,
 }
 
-impl<'a> History<'a> {
+impl<'a> S3VersionHistory<'a> {
     pub(crate) async fn of_source(bucket: &'a S3Bucket, name: &'a str) -> Result<Self> {
         let path = bucket.object_path(name)?;
         let mut current = bucket.describe(&path).await?;
@@ -63,7 +63,7 @@ impl<'a> History<'a> {
             this.saved_record = bucket.read_internal(&record).await?.map(Vec::from);
         }
 
-        let invalid = || damaged(&format!("{record}, which must be deleted first,"));
+        let invalid = || corruption_error(&format!("{record}, which must be deleted first,"));
         let entries: Vec<StoredVersion> =
             serde_json::from_slice(this.saved_record.as_deref().unwrap_or(b"[]"))
                 .map_err(|_| invalid())?;
@@ -73,7 +73,8 @@ impl<'a> History<'a> {
             match (&version.object, twin) {
                 (None, _) => {}
                 (Some(object), _) if entry.archived => {
-                    version.object = Some(object.at(&bucket.archive_path(name, version.origin)?))
+                    version.object =
+                        Some(object.with_s3_path(&bucket.archive_path(name, version.origin)?))
                 }
                 (Some(_), Some(twin)) => version.object = twin.object,
                 // The object was replaced, or the service has expired it.
@@ -108,13 +109,13 @@ impl<'a> History<'a> {
     /// Applies the changes in order. If a change fails, the earlier changes are still saved.
     pub(crate) async fn apply(
         mut self,
-        changes: &[Change],
+        changes: &[DestinationChange],
         keeps_history: bool,
-        source: &dyn Reader,
+        source: &dyn SourceReader,
     ) -> Result<()> {
         let mut result = Ok(());
         for change in changes {
-            result = Box::pin(self.change(change, keeps_history, source)).await;
+            result = Box::pin(self.apply_change(change, keeps_history, source)).await;
             if result.is_err() {
                 break;
             }
@@ -126,15 +127,17 @@ impl<'a> History<'a> {
         result.and(self.save().await)
     }
 
-    async fn change(
+    async fn apply_change(
         &mut self,
-        change: &Change,
+        change: &DestinationChange,
         keeps_history: bool,
-        source: &dyn Reader,
+        source: &dyn SourceReader,
     ) -> Result<()> {
         match change {
-            Change::Add(original, _) => self.add(original.clone(), keeps_history, source).await?,
-            Change::Relabel(copy, properties) => {
+            DestinationChange::Add(original, _) => {
+                self.add(original.clone(), keeps_history, source).await?
+            }
+            DestinationChange::Relabel(copy, properties) => {
                 for version in self
                     .versions
                     .iter_mut()
@@ -143,11 +146,11 @@ impl<'a> History<'a> {
                     version.properties = properties.clone();
                 }
             }
-            Change::Remove(copy) if keeps_history => self.insert(Version {
+            DestinationChange::Remove(copy) if keeps_history => self.insert(Version {
                 origin: copy.origin + 1,
                 ..Version::default()
             }),
-            Change::Remove(copy) | Change::Delete(copy) => {
+            DestinationChange::Remove(copy) | DestinationChange::Delete(copy) => {
                 if keeps_history && copy.object.is_some() {
                     self.bucket
                         .remove(&self.bucket.archive_path(self.name, copy.origin)?)
@@ -164,7 +167,7 @@ impl<'a> History<'a> {
         &mut self,
         mut version: Version,
         keeps_history: bool,
-        source: &dyn Reader,
+        source: &dyn SourceReader,
     ) -> Result<()> {
         let origin = version.origin;
         if let Some(object) = version.object.take() {
@@ -182,7 +185,7 @@ impl<'a> History<'a> {
             self.bucket
                 .write(&path, origin, &object, source.open(&object).await?)
                 .await?;
-            version.object = Some(object.at(&path));
+            version.object = Some(object.with_s3_path(&path));
             if is_latest {
                 self.current_origin = Some(origin);
             }
@@ -215,7 +218,7 @@ impl<'a> History<'a> {
             .await
         {
             Ok(()) => self.insert(Version {
-                object: Some(object.at(&path)),
+                object: Some(object.with_s3_path(&path)),
                 ..version
             }),
             // The current object is corrupt. Invalidate it, so that the next pass copies that

@@ -12,7 +12,7 @@ use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, Ht
 use tokio::time::{Instant, timeout};
 
 /// The granularity at which the progress of an upload is detected.
-const PIECE_BYTES: usize = 16 << 10;
+const PROGRESS_STEP_BYTES: usize = 16 << 10;
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
 fn stalled(limit: Duration) -> HttpError {
@@ -29,19 +29,19 @@ async fn into_pieces(mut body: HttpRequestBody) -> Result<PutPayload, HttpError>
         std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await
     {
         let data = frame?.into_data().unwrap_or_default();
-        pieces.extend(data.chunks(PIECE_BYTES).map(Bytes::copy_from_slice));
+        pieces.extend(data.chunks(PROGRESS_STEP_BYTES).map(Bytes::copy_from_slice));
     }
     Ok(PutPayload::from_iter(pieces))
 }
 
 /// Sends a request, and returns the whole response.
-pub(crate) async fn execute(
+pub(crate) async fn send_with_stall_timeout(
     client: &HttpClient,
     mut request: HttpRequest,
     limit: Duration,
 ) -> Result<hyper::Response<Bytes>, HttpError> {
     let mut pieces = PutPayload::new();
-    if request.body().content_length() > PIECE_BYTES
+    if request.body().content_length() > PROGRESS_STEP_BYTES
         && request.headers().contains_key("content-length")
     {
         pieces = into_pieces(request.body().clone()).await?;
@@ -127,7 +127,8 @@ mod tests {
             .body(vec![0; 64 * MIB].into())
             .unwrap();
 
-        let (result, _stream) = tokio::join!(execute(&client, request, LIMIT), serving);
+        let (result, _stream) =
+            tokio::join!(send_with_stall_timeout(&client, request, LIMIT), serving);
         result.map(drop).map_err(|error| error.kind())
     }
 

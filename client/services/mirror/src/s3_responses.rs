@@ -11,7 +11,7 @@ use object_store::path::Path;
 use quick_xml::escape::{escape, unescape};
 use serde::Deserialize;
 
-use crate::s3_format::key_of;
+use crate::s3_format::name_to_s3_key;
 
 const MAX_ERROR_CHARS: usize = 300;
 
@@ -45,9 +45,10 @@ impl HttpService for ResponseAdapter {
             .unwrap_or_default()
             .split('&')
             .any(|pair| pair == "list-type=2");
-        let (mut head, body) = crate::s3_progress::execute(&self.0, request, STALL_TIMEOUT)
-            .await?
-            .into_parts();
+        let (mut head, body) =
+            crate::s3_progress::send_with_stall_timeout(&self.0, request, STALL_TIMEOUT)
+                .await?
+                .into_parts();
 
         let raw = head.headers.clone();
         for (name, _) in raw.iter().filter(|(_, value)| value.to_str().is_err()) {
@@ -92,7 +93,7 @@ fn with_addressable_keys(listing: &str) -> String {
         let key = unescape(key).ok().filter(|key| Path::parse(key).is_err())?;
         Some(format!(
             "{}</Key>{rest}",
-            escape(key_of(&key.replace(char::is_control, "\u{fffd}")))
+            escape(name_to_s3_key(&key.replace(char::is_control, "\u{fffd}")))
         ))
     };
 

@@ -8,11 +8,12 @@ use wmall_proto::health::MirrorReport;
 
 use crate::cluster::ClusterBucket;
 use crate::object::{
-    Change, Content, ListingEntry, Object, PrepareOptions, Reader, Result, SideStatus, Version,
+    Content, DestinationChange, ListingEntry, Object, PrepareOptions, Result, SideStatus,
+    SourceReader, Version,
 };
 use crate::plan::PassRules;
 use crate::s3::S3Bucket;
-use crate::s3_history::History;
+use crate::s3_history::S3VersionHistory;
 
 /// A bucket, or a directory in one.
 pub struct Side {
@@ -25,7 +26,7 @@ enum Store {
     S3(Box<S3Bucket>),
 }
 
-fn directory(prefix: &str) -> String {
+fn with_trailing_slash(prefix: &str) -> String {
     if prefix.is_empty() || prefix.ends_with('/') {
         prefix.into()
     } else {
@@ -40,7 +41,7 @@ impl Side {
     ///
     /// Fails if the cluster is unreachable.
     pub async fn cluster(client: Client, bucket: BucketName, prefix: &str) -> Result<Self> {
-        let prefix = directory(prefix);
+        let prefix = with_trailing_slash(prefix);
         let label = format!("{:.8}:{bucket}/{prefix}", client.status().await?.cluster);
         Ok(Self {
             store: Store::Cluster(ClusterBucket::new(client, bucket, prefix)),
@@ -54,7 +55,7 @@ impl Side {
     ///
     /// Fails if the variables give no credentials, or an invalid endpoint.
     pub fn s3(bucket: &str, prefix: &str) -> Result<Self> {
-        let side = S3Bucket::from_env(bucket, directory(prefix))?;
+        let side = S3Bucket::from_env(bucket, with_trailing_slash(prefix))?;
         Ok(Self {
             label: side.label.clone(),
             store: Store::S3(side.into()),
@@ -72,7 +73,7 @@ impl Side {
         }
     }
 
-    pub(crate) async fn check_reviewed(&self) -> Result<()> {
+    pub(crate) async fn check_restore_reviewed(&self) -> Result<()> {
         match &self.store {
             Store::Cluster(side) => side.client.check_reviewed().await,
             Store::S3(_) => Ok(()),
@@ -132,18 +133,18 @@ impl Side {
     }
 
     /// Returns a name's versions in a source.
-    pub(crate) async fn history(&self, name: &str) -> Result<Vec<Version>> {
+    pub(crate) async fn source_versions(&self, name: &str) -> Result<Vec<Version>> {
         match &self.store {
             Store::Cluster(side) => side.history(name).await,
-            Store::S3(side) => Ok(History::of_source(side, name).await?.versions),
+            Store::S3(side) => Ok(S3VersionHistory::of_source(side, name).await?.versions),
         }
     }
 
     /// Returns a name's versions in a destination, without those whose metadata is damaged.
-    pub(crate) async fn copies(&self, name: &str) -> Result<Vec<Version>> {
+    pub(crate) async fn destination_versions(&self, name: &str) -> Result<Vec<Version>> {
         match &self.store {
             Store::Cluster(side) => side.history(name).await,
-            Store::S3(side) => Ok(History::of_destination(side, name).await?.versions),
+            Store::S3(side) => Ok(S3VersionHistory::of_destination(side, name).await?.versions),
         }
     }
 
@@ -154,9 +155,9 @@ impl Side {
         }
     }
 
-    pub(crate) async fn has_lost(&self, object: &Object) -> Result<bool> {
+    pub(crate) async fn is_damaged(&self, object: &Object) -> Result<bool> {
         match &self.store {
-            Store::Cluster(side) => side.has_lost(object).await,
+            Store::Cluster(side) => side.is_damaged(object).await,
             Store::S3(_) => Ok(false),
         }
     }
@@ -188,13 +189,13 @@ impl Side {
         &self,
         rules: &PassRules,
         name: &str,
-        changes: &[Change],
+        changes: &[DestinationChange],
         source: &Self,
     ) -> Result<()> {
         match &self.store {
             Store::Cluster(side) => side.apply(rules, name, changes, source).await,
             Store::S3(side) => {
-                History::of_destination(side, name)
+                S3VersionHistory::of_destination(side, name)
                     .await?
                     .apply(changes, rules.destination.has_history, source)
                     .await
@@ -203,7 +204,7 @@ impl Side {
     }
 }
 
-impl Reader for Side {
+impl SourceReader for Side {
     fn open<'a>(&'a self, object: &'a Object) -> BoxFuture<'a, Result<Content<'a>>> {
         Box::pin(self.read(object))
     }

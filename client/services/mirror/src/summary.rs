@@ -5,7 +5,7 @@ use serde::Serialize;
 use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
 
-const MAX_LISTED: usize = 1000;
+const MAX_LISTED_OBJECTS: usize = 1000;
 
 /// The result of one pass of a mirror.
 #[derive(Debug, Default, Serialize, JsonSchema)]
@@ -64,25 +64,25 @@ impl std::ops::AddAssign for MirrorSummary {
         self.newer += other.newer;
         self.forgotten += other.forgotten;
         self.kept.extend(other.kept);
-        self.kept.truncate(MAX_LISTED);
+        self.kept.truncate(MAX_LISTED_OBJECTS);
         self.omitted += other.omitted;
         self.is_unprotected |= other.is_unprotected;
         self.has_unknown_history |= other.has_unknown_history;
         self.failed += other.failed;
         self.failures.extend(other.failures);
-        self.failures.truncate(MAX_LISTED);
+        self.failures.truncate(MAX_LISTED_OBJECTS);
     }
 }
 
 impl MirrorSummary {
-    pub(crate) fn fail(&mut self, name: String, why: &ClientError) {
+    pub(crate) fn record_failure(&mut self, name: String, why: &ClientError) {
         self.failed += 1;
         self.failures.push(FailedObject {
             name,
             code: why.code(),
             reason: why.to_string(),
         });
-        self.failures.truncate(MAX_LISTED);
+        self.failures.truncate(MAX_LISTED_OBJECTS);
     }
 }
 

@@ -62,7 +62,7 @@ pub(crate) struct AmountText<'a> {
 impl<'a> AmountText<'a> {
     /// Splits an amount into its parts. Returns `None` if the digits are surrounded by anything but
     /// an optional sign and currency.
-    pub(crate) fn of(text: &'a str) -> Option<Self> {
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
         // The full stop in `kr.` belongs to the currency.
         let is_abbreviation = |at: usize| {
             CURRENCY_WORDS.iter().any(|word| {
@@ -178,7 +178,7 @@ pub(crate) fn parse_plain_number(text: &str) -> Option<i128> {
     let is_plain = text
         .bytes()
         .all(|byte| byte.is_ascii_digit() || b".-".contains(&byte));
-    AmountText::of(text)
+    AmountText::parse(text)
         .filter(|_| is_plain)?
         .value(DecimalMark::Point)
 }

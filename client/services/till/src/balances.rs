@@ -16,7 +16,7 @@ use crate::error::{BadRow, TillError, invalid, quoted};
 use crate::findings::{Findings, PREVIEW_ROWS};
 use crate::notation::AmountNotation;
 use crate::profile::Profile;
-use crate::rows::{ColumnLayout, RowReader, is_total, parse_column_names};
+use crate::rows::{ColumnLayout, RowReader, is_totals_label, parse_column_names};
 use crate::text::FileOptions;
 use crate::till::{self, CONCURRENT_READS, Till, with_retries};
 
@@ -77,7 +77,7 @@ pub struct Balances {
 
 /// Returns the smallest unit of the merchant's points, as a fixed-point number with nine decimals.
 /// Dividing a parsed balance by this gives the ledger's base units.
-fn scale(till: &Till) -> i128 {
+fn fixed_point_per_base_unit(till: &Till) -> i128 {
     10i128.pow(9u32.saturating_sub(till.program.decimals.into()))
 }
 
@@ -87,7 +87,7 @@ fn scale(till: &Till) -> i128 {
 /// To detect this, the function awards one unit to a dummy member derived from the secret, and
 /// reverses it at once. The award's reference is fixed, so the ledger reports a conflict if an
 /// earlier import used another secret.
-async fn bind_secret(till: &Till) -> Result<(), TillError> {
+async fn check_member_secret_unchanged(till: &Till) -> Result<(), TillError> {
     let marker = MemberId(
         till.secret
             .fingerprint()
@@ -164,10 +164,10 @@ impl Balances {
                     let member = profile
                         .member(&member)
                         .map_err(|why| invalid(line, why, ROW_HINT))?;
-                    let Some(member) = member.filter(|member| !is_total(member)) else {
+                    let Some(member) = member.filter(|member| !is_totals_label(member)) else {
                         return Ok(());
                     };
-                    let points = notation.read(line, &points)?;
+                    let points = notation.parse_with_both_marks(line, &points)?;
                     match *readings.entry(member.into()).or_insert((line, points)) {
                         (first, other) if other != points => Err(invalid(
                             line,
@@ -195,7 +195,7 @@ impl Balances {
         }
         let mark = findings
             .bad_rows
-            .ok_or_record(notation.mark_index())?
+            .ok_or_record(notation.decimal_mark_index())?
             .unwrap_or(0);
         let members = BTreeMap::from_iter(
             readings
@@ -235,7 +235,7 @@ impl Balances {
         let mut groups = Vec::new();
         for (number, &(line, points)) in self.members.iter().filter(|(_, (_, points))| *points != 0)
         {
-            if points % scale(till) != 0 {
+            if points % fixed_point_per_base_unit(till) != 0 {
                 return Err(invalid(
                     line,
                     format!(
@@ -248,13 +248,16 @@ impl Balances {
 
             let member = till.secret.exact_member(number);
             let reference = format!("opening-{}", data_encoding::HEXLOWER.encode(&member.0));
-            let change =
-                till::award_or_deduct(member, (points.abs() / scale(till)) as u64, points < 0);
+            let change = till::award_or_deduct(
+                member,
+                (points.abs() / fixed_point_per_base_unit(till)) as u64,
+                points < 0,
+            );
             groups.push((line as usize, vec![Entry { reference, change }]));
         }
         groups.sort_by_key(|(line, _)| *line);
 
-        bind_secret(till).await?;
+        check_member_secret_unchanged(till).await?;
         let mut recording = Recording::default();
         for part in groups.chunks(MAX_ENTRIES) {
             let batch = with_retries(|| till.record_groups(part.to_vec())).await;
@@ -311,7 +314,7 @@ impl Balances {
         while let Some((member, own, card, pending)) = all.try_next().await? {
             unlisted = unlisted.saturating_sub(card.balance);
             match (i128::from(card.balance) + i128::from(pending) - i128::from(card.debt))
-                * scale(till)
+                * fixed_point_per_base_unit(till)
             {
                 _ if card.account.is_some() => comparison.linked.push(member),
                 ledger if ledger == own => comparison.equal += 1,
@@ -323,8 +326,8 @@ impl Balances {
             }
         }
 
-        comparison.unlisted =
-            (unlisted > 0).then(|| format_amount(i128::from(unlisted) * scale(till)));
+        comparison.unlisted = (unlisted > 0)
+            .then(|| format_amount(i128::from(unlisted) * fixed_point_per_base_unit(till)));
         Ok(comparison)
     }
 }

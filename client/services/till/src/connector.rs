@@ -27,13 +27,13 @@ use crate::amount::Per;
 use crate::notices::{BoxError, Notifier};
 use crate::profile::Profile;
 use crate::queue::{self, PushOutcome, Queue, QueuedSale};
-use crate::till::{self, DAILY_LIMIT, Till};
+use crate::till::{self, DAILY_LIMIT_CODE, Till};
 use crate::webhook::Webhook;
 
-const MAX_BODY: usize = 1 << 20;
+const MAX_BODY_BYTES: usize = 1 << 20;
 /// The maximum number of connections, and the maximum lifetime of each.
-const CONNECTIONS: (usize, Duration) = (256, Duration::from_secs(120));
-const RECORD_TASK: &str = "record the queued sales";
+const CONNECTION_LIMITS: (usize, Duration) = (256, Duration::from_secs(120));
+const RECORD_TASK_NAME: &str = "record the queued sales";
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(15);
 
@@ -76,7 +76,7 @@ struct ConnectorState {
 }
 
 impl ConnectorState {
-    fn report(&self, task: &'static str, error: Option<&dyn std::fmt::Display>) {
+    fn record_task_result(&self, task: &'static str, error: Option<&dyn std::fmt::Display>) {
         let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
         match error {
             Some(error) => {
@@ -90,7 +90,7 @@ impl ConnectorState {
     /// Sends the next batch, and waits for a sale if the queue is then empty. A sale that exceeds
     /// the daily limit stays queued, as do later entries about that sale, while the rest of the
     /// queue is sent.
-    async fn send(&self) -> Result<(), BoxError> {
+    async fn send_queued_sales(&self) -> Result<(), BoxError> {
         let mut postponed = BTreeSet::new();
         // The number of postponed entries at the front of the queue.
         let mut kept = 0;
@@ -115,7 +115,7 @@ impl ConnectorState {
             let kept_before = kept;
             for (index, sale) in waiting[..count].iter().enumerate() {
                 match rejected.get(&index) {
-                    Some(&DAILY_LIMIT) => {
+                    Some(&DAILY_LIMIT_CODE) => {
                         postponed.insert(sale.sale_reference().to_string());
                         kept += 1;
                     }
@@ -126,7 +126,7 @@ impl ConnectorState {
                     }
                     None if batch.skipped.contains(&index) => {
                         queue::with_lock(&self.queue, move |queue| {
-                            queue.reject(kept, till::REFUND_SKIPPED)
+                            queue.reject(kept, till::REFUND_SKIPPED_MESSAGE)
                         })
                         .await?;
                     }
@@ -139,21 +139,21 @@ impl ConnectorState {
                 // Fail, so that the task backs off, if only postponed sales remain or the daily
                 // limit has rejected every sale of a full batch.
                 _ if count == 0 || kept - kept_before == MAX_ENTRIES => {
-                    return Err(wmall_chain_runtime::explain(DAILY_LIMIT).into());
+                    return Err(wmall_chain_runtime::explain(DAILY_LIMIT_CODE).into());
                 }
                 _ => {}
             }
         }
 
         if queue::with_lock(&self.queue, |queue| Ok(queue.len())).await? == 0 {
-            self.report(RECORD_TASK, None);
+            self.record_task_result(RECORD_TASK_NAME, None);
             self.has_sales.notified().await;
         }
         Ok(())
     }
 
     /// Runs `step` forever, with exponential backoff after failures.
-    async fn repeat<F: Future<Output = Result<(), BoxError>>>(
+    async fn repeat_with_backoff<F: Future<Output = Result<(), BoxError>>>(
         &self,
         task: &'static str,
         step: impl Fn() -> F,
@@ -161,7 +161,7 @@ impl ConnectorState {
         let mut pause = INITIAL_BACKOFF;
         loop {
             let error = step().await.err();
-            self.report(task, error.as_ref().map(|error| error as _));
+            self.record_task_result(task, error.as_ref().map(|error| error as _));
             if error.is_none() {
                 pause = INITIAL_BACKOFF;
                 continue;
@@ -172,13 +172,13 @@ impl ConnectorState {
         }
     }
 
-    async fn notify(&self) -> Infallible {
+    async fn run_notifier(&self) -> Infallible {
         let Some(notifier) = &self.notifier else {
             return std::future::pending().await;
         };
         tokio::select! {
-            never = self.repeat("read redemptions", || notifier.collect(&self.till)) => never,
-            never = self.repeat("post notices", || notifier.post(&self.till)) => never,
+            never = self.repeat_with_backoff("read redemptions", || notifier.queue_new_notices(&self.till)) => never,
+            never = self.repeat_with_backoff("post notices", || notifier.post_queued_notices(&self.till)) => never,
         }
     }
 }
@@ -192,14 +192,14 @@ fn respond(status: StatusCode, body: &Value) -> Response {
         .into_response()
 }
 
-fn fail(status: StatusCode, code: &str, reason: &str) -> Response {
+fn error_response(status: StatusCode, code: &str, reason: &str) -> Response {
     respond(
         status,
         &json!({ "error": { "code": code, "reason": reason } }),
     )
 }
 
-async fn receive(
+async fn receive_webhook(
     State(shared): State<Arc<ConnectorState>>,
     headers: HeaderMap,
     body: Bytes,
@@ -215,7 +215,7 @@ async fn receive(
         return skipped();
     }
     if let Err(reason) = shared.webhook.authenticate(&headers, &body) {
-        return fail(StatusCode::UNAUTHORIZED, "denied", &reason);
+        return error_response(StatusCode::UNAUTHORIZED, "denied", &reason);
     }
 
     let sale = match shared.webhook.parse(&body) {
@@ -224,7 +224,7 @@ async fn receive(
         Err(reason) => {
             // Log the reason, because a hosted till does not show the response to its merchant.
             tracing::warn!(reason, "a signed webhook is invalid");
-            return fail(StatusCode::BAD_REQUEST, "invalid", &reason);
+            return error_response(StatusCode::BAD_REQUEST, "invalid", &reason);
         }
     };
     let points = sale.points.to_string();
@@ -236,7 +236,7 @@ async fn receive(
         queue.push(&sale).inspect(|_| sender.has_sales.notify_one())
     })
     .await;
-    shared.report(
+    shared.record_task_result(
         "store a sale",
         pushed.as_ref().err().map(|error| error as _),
     );
@@ -246,17 +246,17 @@ async fn receive(
             StatusCode::ACCEPTED,
             &json!({ "status": "queued", "points": points }),
         ),
-        Ok(PushOutcome::Conflict) => fail(
+        Ok(PushOutcome::Conflict) => error_response(
             StatusCode::CONFLICT,
             "reference_used",
             "a queued sale has this reference with other content",
         ),
-        Ok(PushOutcome::Full) => fail(
+        Ok(PushOutcome::Full) => error_response(
             StatusCode::SERVICE_UNAVAILABLE,
             "queue_full",
             "the queue is full; retry later",
         ),
-        Err(error) => fail(
+        Err(error) => error_response(
             StatusCode::SERVICE_UNAVAILABLE,
             "not_stored",
             &format!("{error}; retry later"),
@@ -346,7 +346,7 @@ impl Connector {
 
         let queue = Queue::open(&directory, &till.program.merchant)
             .map_err(|error| with_context(&directory.display(), error))?;
-        let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS)
+        let listener = Bounded::bind(listen, tls.as_ref(), CONNECTION_LIMITS)
             .await
             .map_err(|error| with_context(&listen, error))?;
         let webhook = Webhook::new(source.profile, &webhook_secret, source.public_url, per)
@@ -398,16 +398,16 @@ impl Connector {
     /// Fails if the server stops.
     pub async fn run(self) -> io::Result<()> {
         let routes = axum::Router::new()
-            .route("/sales", post(receive))
+            .route("/sales", post(receive_webhook))
             .route("/healthz", get(health));
         let routes = routes
-            .layer(DefaultBodyLimit::max(MAX_BODY))
+            .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
             .with_state(self.shared.clone());
 
         tokio::select! {
             served = axum::serve(self.listener, routes) => served,
-            never = self.shared.repeat(RECORD_TASK, || self.shared.send()) => match never {},
-            never = self.shared.notify() => match never {},
+            never = self.shared.repeat_with_backoff(RECORD_TASK_NAME, || self.shared.send_queued_sales()) => match never {},
+            never = self.shared.run_notifier() => match never {},
         }
     }
 }

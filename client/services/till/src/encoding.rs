@@ -11,7 +11,7 @@ use crate::error::quoted;
 /// The number of bytes of non-ASCII lines to sample.
 const SAMPLE_BYTES: usize = 256 << 10;
 /// With this many different bytes outside ASCII, the detector's result counts as certain.
-const MIN_DISTINCT_BYTES: usize = 24;
+const MIN_DISTINCT_BYTES_FOR_CERTAINTY: usize = 24;
 
 /// A character encoding. It is parsed from a name such as `utf-8`, `gbk`, `big5` or `windows-1252`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl FromStr for Encoding {
 pub(crate) struct DetectedEncoding {
     pub(crate) encoding: &'static encoding_rs::Encoding,
     /// If the encoding is uncertain, an explanation with sample text in the candidate encodings.
-    pub(crate) doubt: Option<String>,
+    pub(crate) uncertainty: Option<String>,
     /// Whether the file also has lines of Chinese in UTF-8.
     pub(crate) is_mixed: bool,
 }
@@ -65,14 +65,14 @@ fn detect_legacy_encoding(sample: &[u8], has_utf_8: bool) -> DetectedEncoding {
     if is_western(sample) && read(guess) == read(WINDOWS_1252) {
         return DetectedEncoding {
             encoding: WINDOWS_1252,
-            doubt: None,
+            uncertainty: None,
             is_mixed: false,
         };
     }
 
     let variety =
         std::collections::BTreeSet::from_iter(sample.iter().filter(|byte| !byte.is_ascii())).len();
-    let encoding = if variety >= MIN_DISTINCT_BYTES {
+    let encoding = if variety >= MIN_DISTINCT_BYTES_FOR_CERTAINTY {
         guess
     } else {
         in_china
@@ -97,13 +97,13 @@ fn detect_legacy_encoding(sample: &[u8], has_utf_8: bool) -> DetectedEncoding {
             "some lines are UTF-8, and others have {}",
             example(encoding)
         )),
-        false => (variety < MIN_DISTINCT_BYTES)
+        false => (variety < MIN_DISTINCT_BYTES_FOR_CERTAINTY)
             .then(|| format!("it has {}, or {}", example(encoding), example(other))),
     };
 
     DetectedEncoding {
         encoding,
-        doubt,
+        uncertainty: doubt,
         is_mixed: has_utf_8,
     }
 }
@@ -175,7 +175,7 @@ pub(crate) fn detect(input: impl Read) -> io::Result<DetectedEncoding> {
     Ok(if sample.is_empty() {
         DetectedEncoding {
             encoding: marked.unwrap_or(UTF_8),
-            doubt: gbk_ambiguity(&valid),
+            uncertainty: gbk_ambiguity(&valid),
             is_mixed: false,
         }
     } else {
@@ -200,7 +200,9 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
         )
     };
     let DetectedEncoding {
-        encoding, doubt, ..
+        encoding,
+        uncertainty: doubt,
+        ..
     } = detect(bytes)?;
     let (text, _, is_malformed) = encoding.decode(bytes);
     if is_malformed || text.contains(|c: char| c.is_control() && !c.is_whitespace()) {

@@ -13,14 +13,16 @@ use crate::notation::AmountNotation;
 use crate::profile::{FileFields, Lines, Profile};
 use crate::receipts::{self, RefundOverlaps, SaleAtLine, SaleRow};
 use crate::repeats::{Spool, SpooledGroups};
-use crate::rows::{ColumnLayout, Columns, RowReader, UNUSED_COLUMN, is_total, normalise_name};
-use crate::sale::{ParsedSale, Refund, Status, parse_id, parse_reference};
+use crate::rows::{
+    ColumnLayout, Columns, RowReader, UNUSED_COLUMN, is_totals_label, normalise_name,
+};
+use crate::sale::{ParsedSale, Refund, SaleStatus, parse_id, parse_reference};
 use crate::text::FileOptions;
-use crate::till::{self, DAILY_LIMIT, Till, with_retries};
+use crate::till::{self, DAILY_LIMIT_CODE, Till, with_retries};
 
 const MAX_ROWS: u64 = 10_000_000;
 /// The import stops once this many sales of one batch exceed the daily limit.
-const MAX_OVER_LIMIT: usize = 100;
+const MAX_DAILY_LIMIT_REJECTIONS: usize = 100;
 const ROW_HINT: &str = "correct the row; docs/guides/till.md lists the accepted forms";
 const COLUMNS_HINT: &str =
     "name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
@@ -210,7 +212,11 @@ impl Export {
             }
         }
 
-        if let Some(mark) = this.findings.bad_rows.ok_or_record(notation.mark_index())? {
+        if let Some(mark) = this
+            .findings
+            .bad_rows
+            .ok_or_record(notation.decimal_mark_index())?
+        {
             this.join_rows(unresolved, mark, options.lines(), per)?;
         }
         Ok(this)
@@ -227,14 +233,17 @@ impl Export {
     ) -> Result<Option<UnresolvedRow>, TillError> {
         let [receipt, member, amount, status, kind, refunded, sale] = &fields;
         let bad_row = |why: String| invalid(line, why, ROW_HINT);
-        let (ignored_hash, has_total_label) = rows.summarise_ignored();
+        let (ignored_hash, has_total_label) = rows.summarise_ignored_columns();
 
         if options.lines() == Some(Lines::Once) && amount.is_empty() {
             return Ok(None);
         }
         // Skip a spreadsheet's row of totals. It can look like a sale, because the spreadsheet may
         // have summed the member numbers too.
-        if is_total(receipt) || is_total(member) || has_total_label && receipt.is_empty() {
+        if is_totals_label(receipt)
+            || is_totals_label(member)
+            || has_total_label && receipt.is_empty()
+        {
             self.totals.without_member += 1;
             return Ok(None);
         }
@@ -246,7 +255,7 @@ impl Export {
         }
 
         let member = options.profile.member(member).map_err(bad_row)?;
-        let mut statuses = vec![Status::Paid];
+        let mut statuses = vec![SaleStatus::Paid];
         for (_, text) in [(3, status), (4, kind)]
             .into_iter()
             .filter(|(role, _)| rows.has_column(*role))
@@ -267,12 +276,12 @@ impl Export {
                 }
             }
         }
-        let status = statuses.iter().copied().max().unwrap_or(Status::Paid);
+        let status = statuses.iter().copied().max().unwrap_or(SaleStatus::Paid);
 
         // The member may be named in another row of the receipt or, for a refund, in the refunded
         // sale.
         let may_inherit =
-            options.lines() == Some(Lines::Sum) || status == Status::Refund || !sale.is_empty();
+            options.lines() == Some(Lines::Sum) || status == SaleStatus::Refund || !sale.is_empty();
         if member.is_none() && (!may_inherit || receipt.is_empty()) {
             if amount.starts_with('-') && !rows.has_column(6) {
                 self.findings.warn("refunds without a member are skipped; if a column names their sale, add --columns sale=HEADER".into());
@@ -281,10 +290,11 @@ impl Export {
             return Ok(None);
         }
 
-        self.not_paid += u64::from(status >= Status::Unpaid);
+        self.not_paid += u64::from(status >= SaleStatus::Unpaid);
         // Skip an unpaid row. Also skip a refund that was itself voided, since it does not change
         // the sale.
-        if status == Status::Unpaid || status == Status::Void && statuses.contains(&Status::Refund)
+        if status == SaleStatus::Unpaid
+            || status == SaleStatus::Void && statuses.contains(&SaleStatus::Refund)
         {
             return Ok(None);
         }
@@ -308,7 +318,7 @@ impl Export {
         let refunded = if ["", "-"].contains(&refunded.as_str()) {
             [0; 2]
         } else {
-            notation.read(line, refunded)?
+            notation.parse_with_both_marks(line, refunded)?
         };
         Ok(Some((
             SaleRow {
@@ -316,7 +326,7 @@ impl Export {
                 ignored_hash,
                 statement,
             },
-            [notation.read(line, amount)?, refunded],
+            [notation.parse_with_both_marks(line, amount)?, refunded],
         )))
     }
 
@@ -358,7 +368,7 @@ impl Export {
         let mut overlaps = RefundOverlaps::new()?;
         references.for_each(|rows| {
             let rows = Vec::from_iter(rows.iter().map(|(_, row)| row));
-            let Some(found) = findings.bad_rows.ok_or_record(receipts::sales(&rows, lines, per))? else {
+            let Some(found) = findings.bad_rows.ok_or_record(receipts::sale_and_refunds_of_rows(&rows, lines, per))? else {
                 return Ok(());
             };
 
@@ -462,13 +472,13 @@ for placed in found {
             if batch
                 .rejected
                 .iter()
-                .filter(|(_, code)| *code == DAILY_LIMIT)
+                .filter(|(_, code)| *code == DAILY_LIMIT_CODE)
                 .count()
-                >= MAX_OVER_LIMIT
+                >= MAX_DAILY_LIMIT_REJECTIONS
             {
                 let source = RecordError::Rejected {
-                    code: DAILY_LIMIT,
-                    reason: explain(DAILY_LIMIT),
+                    code: DAILY_LIMIT_CODE,
+                    reason: explain(DAILY_LIMIT_CODE),
                 };
                 return Err(TillError::Ledger {
                     line: rejected
@@ -486,8 +496,11 @@ for placed in found {
                 ));
             }
             for index in batch.skipped {
-                self.findings
-                    .warn(format!("line {}: {}", lines[index], till::REFUND_SKIPPED));
+                self.findings.warn(format!(
+                    "line {}: {}",
+                    lines[index],
+                    till::REFUND_SKIPPED_MESSAGE
+                ));
             }
 
             for (index, code) in batch.rejected {
@@ -496,7 +509,9 @@ for placed in found {
                     ENTRY_CONFLICT => {
                         "use the --per and --columns of the first import, or give the row a new reference"
                     }
-                    till::ABOVE_SALE => "check the amount, and the earlier refunds of this sale",
+                    till::REFUND_EXCEEDS_SALE_CODE => {
+                        "check the amount, and the earlier refunds of this sale"
+                    }
                     _ => result_code(code).hint,
                 };
                 rejected.push(BadRow {

@@ -3,11 +3,11 @@
 use crate::amount::{AmountText, DecimalMark};
 use crate::error::{TillError, invalid, quoted};
 
-const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
+const DECIMAL_MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 
 /// What the amounts so far reveal about the file's decimal mark and currency.
 pub(crate) struct AmountNotation {
-    /// For each of [`MARKS`], whether all amounts so far are valid with that mark.
+    /// For each of [`DECIMAL_MARKS`], whether all amounts so far are valid with that mark.
     fits: [bool; 2],
     /// The line and text of the first amount whose value depends on the mark.
     ambiguous: Option<(u64, String)>,
@@ -20,7 +20,7 @@ impl AmountNotation {
     /// Starts reading a file's amounts. If `mark` is `None`, the decimal mark is inferred from
     /// them.
     pub(crate) fn new(mark: Option<DecimalMark>, hint: &'static str) -> Self {
-        let fits = MARKS.map(|known| mark.is_none_or(|mark| mark == known));
+        let fits = DECIMAL_MARKS.map(|known| mark.is_none_or(|mark| mark == known));
         Self {
             fits,
             ambiguous: None,
@@ -29,9 +29,13 @@ impl AmountNotation {
         }
     }
 
-    /// Parses an amount with each decimal mark in [`MARKS`], point and comma, and returns both
+    /// Parses an amount with each decimal mark in [`DECIMAL_MARKS`], point and comma, and returns both
     /// values. The caller picks one once the whole file has been read.
-    pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<[i128; 2], TillError> {
+    pub(crate) fn parse_with_both_marks(
+        &mut self,
+        line: u64,
+        text: &str,
+    ) -> Result<[i128; 2], TillError> {
         let to_half_width = |c| {
             if ('！'..='９').contains(&c) {
                 char::from((c as u32 - 0xfee0) as u8)
@@ -40,8 +44,8 @@ impl AmountNotation {
             }
         };
         let folded = String::from_iter(text.chars().map(to_half_width));
-        let written = AmountText::of(&folded);
-        let values = MARKS.map(|mark| written.as_ref()?.value(mark));
+        let written = AmountText::parse(&folded);
+        let values = DECIMAL_MARKS.map(|mark| written.as_ref()?.value(mark));
         let Some(written) = written.filter(|_| values != [None; 2]) else {
             return Err(invalid(
                 line,
@@ -85,8 +89,8 @@ impl AmountNotation {
         Ok(values.map(Option::unwrap_or_default))
     }
 
-    /// Returns the index of the file's mark in [`MARKS`].
-    pub(crate) fn mark_index(self) -> Result<usize, TillError> {
+    /// Returns the index of the file's mark in [`DECIMAL_MARKS`].
+    pub(crate) fn decimal_mark_index(self) -> Result<usize, TillError> {
         match (self.fits, self.ambiguous) {
             ([true, true], Some((line, text))) => {
                 let why = format!(

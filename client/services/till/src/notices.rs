@@ -277,7 +277,7 @@ impl Notifier {
     }
 
     /// Queues the notices of the next final blocks. Waits a while if there are none.
-    pub(crate) async fn collect(&self, till: &Till) -> Result<(), BoxError> {
+    pub(crate) async fn queue_new_notices(&self, till: &Till) -> Result<(), BoxError> {
         let cursor = self.directory.join(CURSOR_FILE);
         let from_height: u64 = std::fs::read_to_string(&cursor)?
             .trim()
@@ -367,7 +367,7 @@ impl Notifier {
     }
 
     /// Posts the oldest notices. Waits a while if there are none.
-    pub(crate) async fn post(&self, till: &Till) -> Result<(), BoxError> {
+    pub(crate) async fn post_queued_notices(&self, till: &Till) -> Result<(), BoxError> {
         let waiting = queue::with_lock(&self.queue, |queue| queue.read(0, 256)).await?;
         if waiting.is_empty() {
             tokio::time::sleep(POLL_INTERVAL / 4).await;

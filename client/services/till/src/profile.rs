@@ -7,9 +7,9 @@ use serde::Deserialize;
 
 use crate::error::quoted;
 use crate::rows::normalise_name;
-use crate::sale::{Status, member_number};
+use crate::sale::{SaleStatus, member_number};
 
-const BUILT_IN: [(&str, &str); 4] = [
+const BUILT_IN_PROFILES: [(&str, &str); 4] = [
     ("default", include_str!("../profiles/default.toml")),
     ("woocommerce", include_str!("../profiles/woocommerce.toml")),
     ("shopify", include_str!("../profiles/shopify.toml")),
@@ -75,7 +75,7 @@ pub(crate) struct FileFields {
 
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum TagEncoding {
+pub(crate) enum SignatureEncoding {
     Hex,
     Base64,
 }
@@ -87,7 +87,7 @@ pub(crate) struct SignatureFormat {
     pub(crate) header: String,
     #[serde(default)]
     pub(crate) prefix: String,
-    pub(crate) encoding: TagEncoding,
+    pub(crate) encoding: SignatureEncoding,
     #[serde(default)]
     pub(crate) covers_url: bool,
 }
@@ -168,14 +168,17 @@ impl Default for Profile {
         reason = "the text is a constant, which the tests parse"
     )]
     fn default() -> Self {
-        BUILT_IN[0].1.parse().expect("the default profile is valid")
+        BUILT_IN_PROFILES[0]
+            .1
+            .parse()
+            .expect("the default profile is valid")
     }
 }
 
 impl Profile {
     /// Returns the text of the profile `default`, `woocommerce`, `shopify` or `square`.
     pub fn built_in(name: &str) -> Option<&'static str> {
-        BUILT_IN
+        BUILT_IN_PROFILES
             .into_iter()
             .find(|(known, _)| known.eq_ignore_ascii_case(name))
             .map(|(_, text)| text)
@@ -208,7 +211,7 @@ impl Profile {
     }
 
     /// Returns the meaning of a status, or `None` for an unlisted one that counts as paid.
-    pub(crate) fn status(&self, text: &str) -> Result<Option<Status>, String> {
+    pub(crate) fn status(&self, text: &str) -> Result<Option<SaleStatus>, String> {
         let Statuses {
             paid,
             partly_refunded,
@@ -221,12 +224,12 @@ impl Profile {
         let word = normalise_name(text);
 
         let all = [
-            (paid, Status::Paid),
-            (partly_refunded, Status::PartlyRefunded),
-            (refunded, Status::Refunded),
-            (refund, Status::Refund),
-            (void, Status::Void),
-            (unpaid, Status::Unpaid),
+            (paid, SaleStatus::Paid),
+            (partly_refunded, SaleStatus::PartlyRefunded),
+            (refunded, SaleStatus::Refunded),
+            (refund, SaleStatus::Refund),
+            (void, SaleStatus::Void),
+            (unpaid, SaleStatus::Unpaid),
         ];
         match all.into_iter().find(|(words, _)| words.contains(&word)) {
             None if !others_are_paid => Err(format!(

@@ -9,7 +9,7 @@ use crate::error::{TillError, invalid};
 use crate::findings::Findings;
 use crate::profile::Lines;
 use crate::repeats::SpooledGroups;
-use crate::sale::{ParsedSale, Refund, Sale, Status};
+use crate::sale::{ParsedSale, Refund, Sale, SaleStatus};
 
 const LINES_HINT: &str = "add --lines sum if each row has the amount of one item, or --lines once if each repeats the receipt's total; a refund needs its own reference, or a column `type`";
 
@@ -25,7 +25,7 @@ pub(crate) struct SaleRow {
 pub(crate) type SaleAtLine = (u64, i128, Sale<String>);
 
 /// Merges the rows of one sale, or of one refund, into a single row. `rows` must not be empty.
-fn join(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillError> {
+fn merge_rows(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillError> {
     let mut joined = rows[0].clone();
     let differs = |row: &SaleRow, what| {
         invalid(
@@ -40,19 +40,19 @@ fn join(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillError> {
         let mut counted = rows
             .iter()
             .map(|row| &row.statement)
-            .filter(|statement| statement.status != Status::Void)
+            .filter(|statement| statement.status != SaleStatus::Void)
             .peekable();
         if counted.peek().is_some() {
             joined.statement.status = if is_refund {
-                Status::Refund
+                SaleStatus::Refund
             } else {
-                Status::Paid
+                SaleStatus::Paid
             };
         }
 
         (joined.statement.amount, joined.statement.refunded) =
             counted.fold((0, 0), |(amount, refunded), statement| {
-                let returned = if statement.status == Status::Refunded {
+                let returned = if statement.status == SaleStatus::Refunded {
                     statement.amount
                 } else {
                     statement.refunded
@@ -62,9 +62,9 @@ fn join(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillError> {
 
         if rows
             .iter()
-            .any(|row| row.statement.status == Status::PartlyRefunded)
+            .any(|row| row.statement.status == SaleStatus::PartlyRefunded)
         {
-            joined.statement.status = joined.statement.status.max(Status::PartlyRefunded);
+            joined.statement.status = joined.statement.status.max(SaleStatus::PartlyRefunded);
         }
     }
 
@@ -101,7 +101,7 @@ fn join(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillError> {
 }
 
 /// Returns the sale and the refunds in the rows of one reference, which are in file order.
-pub(crate) fn sales(
+pub(crate) fn sale_and_refunds_of_rows(
     rows: &[&SaleRow],
     lines: Option<Lines>,
     per: Per,
@@ -110,7 +110,7 @@ pub(crate) fn sales(
         rows.iter().partition(|row| row.statement.is_refund());
     let mut joined = Vec::from_iter(
         (!items.is_empty())
-            .then(|| join(&items, lines))
+            .then(|| merge_rows(&items, lines))
             .transpose()?,
     );
     if joined
@@ -121,7 +121,7 @@ pub(crate) fn sales(
     }
 
     if joined.first().is_some_and(|sale| {
-        sale.statement.status >= Status::Refunded || sale.statement.refunded != 0
+        sale.statement.status >= SaleStatus::Refunded || sale.statement.refunded != 0
     }) {
         // The sale's own row already accounts for its refunds.
         refunds.clear();
@@ -139,7 +139,7 @@ pub(crate) fn sales(
     if !refunds.is_empty() && (lines == Some(Lines::Sum) || refunds.iter().all(is_receipt)) {
         refunds.sort_by_key(|row| &row.statement.sale);
         for of_sale in refunds.chunk_by(|one, other| one.statement.sale == other.statement.sale) {
-            joined.push(join(of_sale, lines)?);
+            joined.push(merge_rows(of_sale, lines)?);
         }
     } else {
         refunds.retain(|row| {
@@ -180,7 +180,7 @@ impl RefundOverlaps {
         SpooledGroups::new().map(Self)
     }
 
-    /// Adds a candidate. Call this with the first result of [`sales`] for each reference.
+    /// Adds a candidate. Call this with the first result of [`sale_and_refunds_of_rows`] for each reference.
     pub(crate) fn push(&mut self, (line, amount, sale): &SaleAtLine) -> std::io::Result<()> {
         let Some(member) = &sale.member else {
             return Ok(());

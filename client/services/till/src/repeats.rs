@@ -9,7 +9,7 @@ use bincode::{Decode, Encode};
 use crate::error::TillError;
 
 /// Number of files over which the keys are spread. Only one is in memory at a time.
-const PARTITIONS: usize = 64;
+const PARTITION_COUNT: usize = 64;
 
 pub(crate) fn temporary_file() -> io::Result<File> {
     tempfile::tempfile()
@@ -50,7 +50,7 @@ pub(crate) struct SpooledGroups<V>(Vec<Spool<(u128, V)>>);
 
 impl<V: Encode + Decode<()> + Ord> SpooledGroups<V> {
     pub(crate) fn new() -> io::Result<Self> {
-        (0..PARTITIONS)
+        (0..PARTITION_COUNT)
             .map(|_| Spool::new())
             .collect::<Result<_, _>>()
             .map(Self)
@@ -58,13 +58,14 @@ impl<V: Encode + Decode<()> + Ord> SpooledGroups<V> {
 
     pub(crate) fn push(&mut self, key: &str, value: V) -> io::Result<()> {
         let hash = hash(key.as_bytes());
-        self.0[hash as usize % PARTITIONS].push(&(hash, value))
+        self.0[hash as usize % PARTITION_COUNT].push(&(hash, value))
     }
 
     /// Adds a value under the key `number`, which must not exceed `last`. Unlike hashed keys, these
     /// keys are visited in ascending order by [`Self::for_each`].
     pub(crate) fn push_numbered(&mut self, number: u64, last: u64, value: V) -> io::Result<()> {
-        self.0[(number * PARTITIONS as u64 / (last + 1)) as usize].push(&(number.into(), value))
+        self.0[(number * PARTITION_COUNT as u64 / (last + 1)) as usize]
+            .push(&(number.into(), value))
     }
 
     /// Calls `visit` with the values of each key, in ascending order.

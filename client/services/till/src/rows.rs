@@ -10,14 +10,14 @@ use crate::text::{self, FileOptions};
 use crate::workbook::BAD_CELL_MARKER;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
-/// The header must be among this many rows, and within `HEAD_BYTES`.
-const HEAD_ROWS: usize = 51;
-const HEAD_BYTES: u64 = 64 << 10;
+/// The header must be among this many rows, and within `HEADER_SEARCH_BYTES`.
+const HEADER_SEARCH_ROWS: usize = 51;
+const HEADER_SEARCH_BYTES: u64 = 64 << 10;
 const MAX_ROW_BYTES: u64 = 1 << 20;
 /// A sentinel row that is appended to the input. If a quote is never closed, the sentinel becomes
 /// part of the quoted field.
 const END_SENTINEL: &[u8] = b"\n\x01end\x01\n";
-const ROLES: [&str; 7] = [
+const COLUMN_ROLES: [&str; 7] = [
     "reference",
     "member",
     "amount",
@@ -84,7 +84,7 @@ impl FromStr for Columns {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let names = parse_column_names(ROLES, text)?;
+        let names = parse_column_names(COLUMN_ROLES, text)?;
         let [first, second, third, ..] = &names;
         if first == second || first == third || second == third {
             return Err("each role needs its own column".into());
@@ -97,14 +97,14 @@ impl FromStr for Columns {
         Ok(Self(std::array::from_fn(|role| {
             given
                 .iter()
-                .any(|given| given == ROLES[role])
+                .any(|given| given == COLUMN_ROLES[role])
                 .then(|| names[role].clone())
         })))
     }
 }
 
 /// Whether a field labels the row of totals below a spreadsheet.
-pub(crate) fn is_total(text: &str) -> bool {
+pub(crate) fn is_totals_label(text: &str) -> bool {
     const LABELS: &str = "total totals subtotal grandtotal sum summe gesamt gesamtsumme totale totaal razem итого 合计 总计 小计 总和 汇总 共计 本页合计 合計 總計 総計 小計 합계";
     // Most fields are numbers or dates.
     if !text.trim_start().starts_with(char::is_alphabetic) {
@@ -174,7 +174,7 @@ fn find_header<const N: usize>(
         let rows = csv_reader(separator, head)
             .into_byte_records()
             .map_while(Result::ok)
-            .take(HEAD_ROWS)
+            .take(HEADER_SEARCH_ROWS)
             .enumerate();
         rows.map(move |(above, record)| {
             (
@@ -242,7 +242,7 @@ pub(crate) struct RowReader<const N: usize> {
     pub(crate) encoding: Option<&'static str>,
     /// Why the detected encoding is uncertain. This becomes an error only when a column that is
     /// read contains non-ASCII text.
-    encoding_doubt: Option<String>,
+    encoding_uncertainty: Option<String>,
     /// Whether an error has made the remaining rows unreadable.
     has_ended: bool,
 }
@@ -255,7 +255,10 @@ impl<const N: usize> RowReader<N> {
     ) -> Result<Self, TillError> {
         let (mut input, detected) = text::decode_file(input, options)?;
         let mut head = Vec::new();
-        input.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
+        input
+            .by_ref()
+            .take(HEADER_SEARCH_BYTES)
+            .read_to_end(&mut head)?;
         let (separator, above, header) = find_header(&head, layout)?;
 
         let whole: Box<dyn Read> = Box::new(Cursor::new(head).chain(input).chain(END_SENTINEL));
@@ -284,14 +287,14 @@ impl<const N: usize> RowReader<N> {
             widths: (0, None),
             separator,
             encoding: detected.as_ref().map(|found| found.encoding.name()),
-            encoding_doubt: detected
+            encoding_uncertainty: detected
                 .filter(|found| found.is_mixed || !is_confirmed)
-                .and_then(|found| found.doubt),
+                .and_then(|found| found.uncertainty),
             has_ended: false,
         };
 
         for _ in 0..=above {
-            rows.advance()?;
+            rows.read_next_record()?;
         }
         rows.widths.0 = rows.record.len();
 
@@ -312,7 +315,7 @@ impl<const N: usize> RowReader<N> {
     }
 
     /// Reads the next record. Returns false at the end of the input.
-    fn advance(&mut self) -> Result<bool, TillError> {
+    fn read_next_record(&mut self) -> Result<bool, TillError> {
         self.reader.get_mut().set_limit(MAX_ROW_BYTES);
         self.reader
             .read_byte_record(&mut self.record)
@@ -341,7 +344,7 @@ impl<const N: usize> RowReader<N> {
     }
 
     /// Returns a hash of the last row's ignored columns, and whether one of them labels it as a row of totals.
-    pub(crate) fn summarise_ignored(&self) -> (u64, bool) {
+    pub(crate) fn summarise_ignored_columns(&self) -> (u64, bool) {
         let ignored = self
             .record
             .iter()
@@ -350,7 +353,7 @@ impl<const N: usize> RowReader<N> {
         let ignored = Vec::from_iter(ignored.map(|(_, bytes)| text::decode_field(bytes)));
         (
             crate::repeats::hash(ignored.join("\t").trim_end().as_bytes()) as u64,
-            ignored.iter().any(|text| is_total(text)),
+            ignored.iter().any(|text| is_totals_label(text)),
         )
     }
 
@@ -375,7 +378,7 @@ impl<const N: usize> RowReader<N> {
     /// Returns the line number and the fields of the next data row. Absent columns give empty
     /// fields. Reading can continue after an invalid row.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, [String; N])>, TillError> {
-        while !self.has_ended && self.advance()? {
+        while !self.has_ended && self.read_next_record()? {
             let fields = fields(&self.record);
             let line = self.line;
             let is_comment = self.record.len() == 1
@@ -406,7 +409,7 @@ impl<const N: usize> RowReader<N> {
                 });
                 if let Some((column, flaw)) = flaws
                     .next()
-                    .filter(|_| !fields.iter().any(|field| is_total(field)))
+                    .filter(|_| !fields.iter().any(|field| is_totals_label(field)))
                 {
                     return Err(invalid(
                         line,
@@ -419,7 +422,7 @@ impl<const N: usize> RowReader<N> {
             }
 
             if let Some(doubt) = self
-                .encoding_doubt
+                .encoding_uncertainty
                 .take_if(|_| values.iter().any(|value| !value.is_ascii()))
             {
                 self.has_ended = true;

@@ -9,7 +9,7 @@ use crate::amount::Per;
 use crate::error::quoted;
 
 /// What exports contain in place of a missing value.
-const MISSING_VALUES: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
+const MISSING_VALUE_PLACEHOLDERS: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
 
 /// Strips spreadsheet formatting from an id, and rejects an id that a spreadsheet has rounded.
 /// `what` names the field in errors.
@@ -46,7 +46,7 @@ pub(crate) fn parse_id<'a>(what: &str, text: &'a str) -> Result<&'a str, String>
 pub fn member_number(text: &str) -> Result<Option<&str>, String> {
     parse_id("member", text).map(|id| {
         Some(id).filter(|id| {
-            !MISSING_VALUES
+            !MISSING_VALUE_PLACEHOLDERS
                 .iter()
                 .any(|missing| id.eq_ignore_ascii_case(missing))
         })
@@ -61,7 +61,7 @@ pub(crate) fn parse_reference(text: &str) -> Result<&str, String> {
 
 /// The meaning of a status. If a row has two statuses, the later variant takes precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub(crate) enum Status {
+pub(crate) enum SaleStatus {
     Paid,
     /// A partly refunded sale. A separate field holds the refunded amount.
     PartlyRefunded,
@@ -120,7 +120,7 @@ impl<M> Sale<M> {
 pub(crate) struct ParsedSale {
     pub(crate) reference: String,
     pub(crate) member: Option<String>,
-    pub(crate) status: Status,
+    pub(crate) status: SaleStatus,
     pub(crate) amount: i128,
     /// The sum of the sale's refunds, with any sign.
     pub(crate) refunded: i128,
@@ -137,12 +137,12 @@ impl ParsedSale {
 
     pub(crate) fn is_refund(&self) -> bool {
         match self.status {
-            Status::Refund => true,
-            Status::Paid => self.amount < 0 && self.sale.is_some(),
-            Status::PartlyRefunded | Status::Refunded => {
+            SaleStatus::Refund => true,
+            SaleStatus::Paid => self.amount < 0 && self.sale.is_some(),
+            SaleStatus::PartlyRefunded | SaleStatus::Refunded => {
                 self.amount < 0 || self.names_another_sale()
             }
-            Status::Unpaid | Status::Void => false,
+            SaleStatus::Unpaid | SaleStatus::Void => false,
         }
     }
 
@@ -156,17 +156,17 @@ impl ParsedSale {
                     ordinal: 1,
                 }),
             ),
-            Status::Unpaid => (0, None),
-            Status::Void => (0, Some(Refund::Leaves(0))),
+            SaleStatus::Unpaid => (0, None),
+            SaleStatus::Void => (0, Some(Refund::Leaves(0))),
             // Record the award and reverse it, instead of recording nothing. If the webhook for the
             // original payment arrives late, its reference is then already used, and it awards no
             // points.
-            Status::Refunded => (points, Some(Refund::Leaves(0))),
+            SaleStatus::Refunded => (points, Some(Refund::Leaves(0))),
             _ if self.refunded != 0 && self.amount > 0 => {
                 let kept = per.points((self.amount - self.refunded.abs()).max(0))?;
                 (points, Some(Refund::Leaves(kept.unsigned_abs())))
             }
-            Status::PartlyRefunded => {
+            SaleStatus::PartlyRefunded => {
                 return Err(
                     "the sale is partly refunded, but no field has the refunded amount".into(),
                 );

@@ -71,7 +71,7 @@ pub(crate) fn decode_file(
         }
         Some(Encoding(encoding)) => Some(DetectedEncoding {
             encoding,
-            doubt: None,
+            uncertainty: None,
             is_mixed: false,
         }),
         None => Some(detect(&file)?),

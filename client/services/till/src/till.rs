@@ -14,22 +14,22 @@ use wmall_client::{ChainClient, ChainError, RecordError, Recording};
 
 use crate::sale::{Refund, Sale};
 
-pub(crate) const DAILY_LIMIT: u16 = 804;
-const UNKNOWN_SALE: u16 = 903;
-pub(crate) const ABOVE_SALE: u16 = 904;
+pub(crate) const DAILY_LIMIT_CODE: u16 = 804;
+const UNKNOWN_SALE_CODE: u16 = 903;
+pub(crate) const REFUND_EXCEEDS_SALE_CODE: u16 = 904;
 /// The result codes that a single entry can cause. All other codes concern the key or the merchant.
 const PER_ENTRY_CODES: [u16; 6] = [
     ENTRY_CONFLICT,
-    UNKNOWN_SALE,
-    ABOVE_SALE,
-    DAILY_LIMIT,
+    UNKNOWN_SALE_CODE,
+    REFUND_EXCEEDS_SALE_CODE,
+    DAILY_LIMIT_CODE,
     Code::OutOfBounds as u16,
     Code::Overflow as u16,
 ];
 /// Attempts per batch while the chain is unreachable or slow.
-const ATTEMPTS: u32 = 3;
+const MAX_BATCH_ATTEMPTS: u32 = 3;
 pub(crate) const CONCURRENT_READS: usize = 4;
-pub(crate) const REFUND_SKIPPED: &str = "the refund is skipped, because its sale was recorded with a refunded total; if that total lacks it, import the sale again with the new total";
+pub(crate) const REFUND_SKIPPED_MESSAGE: &str = "the refund is skipped, because its sale was recorded with a refunded total; if that total lacks it, import the sale again with the new total";
 
 /// The connection and the keys that record a merchant's sales.
 pub struct Till {
@@ -51,7 +51,7 @@ pub(crate) struct BatchOutcome {
     /// The index of each rejected sale, with its result code.
     pub(crate) rejected: Vec<(usize, u16)>,
     /// The indexes of the refunds that were skipped because their sale is already recorded with a
-    /// refunded total, which may include them. See [`REFUND_SKIPPED`].
+    /// refunded total, which may include them. See [`REFUND_SKIPPED_MESSAGE`].
     pub(crate) skipped: Vec<usize>,
     /// The indexes of the refunds that name no member, and whose sale has no points.
     pub(crate) unmatched: Vec<usize>,
@@ -93,17 +93,19 @@ pub(crate) fn rejection_reason(reference: &str, code: u16) -> String {
                 "the reference {reference:?} was recorded before with another member or other points"
             )
         }
-        UNKNOWN_SALE => format!("the refund {reference:?} names a sale that has not been recorded"),
+        UNKNOWN_SALE_CODE => {
+            format!("the refund {reference:?} names a sale that has not been recorded")
+        }
         _ => format!("{reference:?}: {}", explain(code)),
     }
 }
 
-/// Runs `step` up to `ATTEMPTS` times, retrying while the chain is unreachable or slow.
+/// Runs `step` up to `MAX_BATCH_ATTEMPTS` times, retrying while the chain is unreachable or slow.
 pub(crate) async fn with_retries<T, F: Future<Output = Result<T, RecordError>>>(
     step: impl Fn() -> F,
 ) -> Result<T, RecordError> {
     use ChainError::{NotProven, Refused, Timeout, Unreachable};
-    for _ in 1..ATTEMPTS {
+    for _ in 1..MAX_BATCH_ATTEMPTS {
         match step().await {
             Err(RecordError::Chain(
                 NotProven(_) | Refused(_) | Timeout { .. } | Unreachable(_),
@@ -147,7 +149,7 @@ impl Till {
         }
     }
 
-    fn units(&self, points: u64) -> u64 {
+    fn points_to_base_units(&self, points: u64) -> u64 {
         points.saturating_mul(10u64.saturating_pow(self.program.decimals.into()))
     }
 
@@ -160,7 +162,10 @@ impl Till {
     /// Returns the reference for a receipt's award and, if the award is recorded, the units that
     /// can still be reversed. The award gets a derived reference if another entry, such as a
     /// redemption, has taken the receipt's own reference.
-    async fn award_of(&self, receipt: &str) -> Result<(String, Option<u64>), ChainError> {
+    async fn award_reference_and_reversible_units(
+        &self,
+        receipt: &str,
+    ) -> Result<(String, Option<u64>), ChainError> {
         match self.recorded_entry(receipt).await? {
             // Only an award is reversible.
             Some(first) if first.reversible.is_none() => {
@@ -177,9 +182,9 @@ impl Till {
 
     /// Returns the ledger entries that record a sale or a refund. Returns `None` to skip a refund
     /// whose sale is already recorded with a refunded total, which may include it; see
-    /// [`REFUND_SKIPPED`].
+    /// [`REFUND_SKIPPED_MESSAGE`].
     async fn plan_entries(&self, sale: &Sale<MemberId>) -> Result<Option<Vec<Entry>>, ChainError> {
-        let units = self.units(sale.points.unsigned_abs());
+        let units = self.points_to_base_units(sale.points.unsigned_abs());
         let plain_entries = |reference: &str| {
             let member = sale.member.filter(|_| units > 0);
             Vec::from_iter(member.map(|member| Entry {
@@ -193,7 +198,9 @@ impl Till {
 
         let first_total = derived_reference(sale.sale_reference(), "refunded");
         let has_totals = self.recorded_entry(&first_total).await?.is_some();
-        let (award, left) = self.award_of(sale.sale_reference()).await?;
+        let (award, left) = self
+            .award_reference_and_reversible_units(sale.sale_reference())
+            .await?;
         let reverse = |reference, units| Entry {
             reference,
             change: Change::Reverse {
@@ -218,7 +225,7 @@ impl Till {
                     first_total
                 };
 
-                let excess = left.saturating_sub(self.units(*kept));
+                let excess = left.saturating_sub(self.points_to_base_units(*kept));
                 entries.extend((excess > 0).then(|| reverse(reference, excess)));
                 entries
             }
@@ -288,7 +295,9 @@ impl Till {
                     },
                 ],
             ) = (code, &plans[index][..])
-                && let (reference, _) = self.award_of(&entry.reference).await?
+                && let (reference, _) = self
+                    .award_reference_and_reversible_units(&entry.reference)
+                    .await?
                 && reference != entry.reference
             {
                 renamed.push((

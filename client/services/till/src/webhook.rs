@@ -6,11 +6,11 @@ use data_encoding::{BASE64, HEXLOWER_PERMISSIVE};
 use serde_json::Value;
 
 use crate::amount::{Per, parse_plain_number};
-use crate::profile::{Profile, SignatureFormat, TagEncoding, WebhookFields};
-use crate::sale::{ParsedSale, Sale, Status, parse_reference};
+use crate::profile::{Profile, SignatureEncoding, SignatureFormat, WebhookFields};
+use crate::sale::{ParsedSale, Sale, SaleStatus, parse_reference};
 
 /// The currencies of ISO 4217 whose smallest unit is not a hundredth, with their decimals.
-const MINOR_UNITS: [(&str, u32); 2] = [
+const UNUSUAL_CURRENCY_DECIMALS: [(&str, u32); 2] = [
     (
         "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX VND VUV XAF XOF XPF",
         0,
@@ -108,8 +108,8 @@ impl Webhook {
             covers_url,
         } = &self.fields.signature;
         let (name, encoding) = match encoding {
-            TagEncoding::Hex => ("HEX", &HEXLOWER_PERMISSIVE),
-            TagEncoding::Base64 => ("BASE64", &BASE64),
+            SignatureEncoding::Hex => ("HEX", &HEXLOWER_PERMISSIVE),
+            SignatureEncoding::Base64 => ("BASE64", &BASE64),
         };
 
         let tag = headers.get(header).and_then(|value| {
@@ -129,7 +129,7 @@ impl Webhook {
         let decimals = match &self.fields.minor_units_of {
             Some(path) => {
                 let currency = value_at(body, path)?.to_uppercase();
-                MINOR_UNITS
+                UNUSUAL_CURRENCY_DECIMALS
                     .iter()
                     .find(|(all, _)| all.split(' ').any(|code| code == currency))
                     .map_or(2, |known| known.1)
@@ -186,7 +186,7 @@ impl Webhook {
                 .profile
                 .member(&value_at(body, &fields.member)?)?
                 .map(Into::into),
-            status: status.flatten().unwrap_or(Status::Paid),
+            status: status.flatten().unwrap_or(SaleStatus::Paid),
             amount,
             refunded: self
                 .sum_amounts(body, fields.refunded.as_ref())?

@@ -9,7 +9,7 @@ use calamine::{DataRef, Reader, SheetVisible, Xlsx};
 use crate::error::{TillError, invalid};
 
 /// Maximum unpacked size of a workbook, because `calamine` keeps the workbook's strings in memory.
-const MAX_UNPACKED: u64 = 256 << 20;
+const MAX_UNPACKED_BYTES: u64 = 256 << 20;
 const MAX_ROWS: u32 = 1 << 20;
 const MAX_COLUMNS: usize = 16_384;
 /// Stands for a line break within a cell.
@@ -97,7 +97,7 @@ fn uncalculated_formulas(
 
 fn check_size(file: &File) -> Result<(), TillError> {
     let mut archive = zip::ZipArchive::new(file).map_err(unreadable)?;
-    let mut left = MAX_UNPACKED;
+    let mut left = MAX_UNPACKED_BYTES;
     for index in 0..archive.len() {
         let mut part = archive.by_index(index).map_err(unreadable)?.take(left);
         left -= io::copy(&mut part, &mut io::sink()).map_err(unreadable)?;
@@ -182,7 +182,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
         at = (row, column);
 
         written += (commas.len() + value.len()) as u64;
-        if written > MAX_UNPACKED {
+        if written > MAX_UNPACKED_BYTES {
             return Err(too_large());
         }
     }

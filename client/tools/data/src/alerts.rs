@@ -13,7 +13,7 @@ use wmall_ledger::{AccountId, DAY_MS};
 pub(crate) const CHECKED_DAYS: u64 = 7;
 /// Number of days before each checked day that form its baseline.
 pub(crate) const BASELINE_DAYS: u64 = 28;
-const MIN_SAMPLES: usize = 5;
+const MIN_BASELINE_SAMPLES: usize = 5;
 
 /// What is unusual.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
@@ -140,9 +140,9 @@ impl ShopActivity {
     }
 
     /// Returns the account's daily totals of `kind` in the `BASELINE_DAYS` before `day`. If there
-    /// are fewer than `MIN_SAMPLES`, returns those of all accounts, or `None` if these are too few
+    /// are fewer than `MIN_BASELINE_SAMPLES`, returns those of all accounts, or `None` if these are too few
     /// as well.
-    fn samples(&self, kind: AlertKind, day: u64, account: AccountId) -> Option<Vec<u64>> {
+    fn baseline_samples(&self, kind: AlertKind, day: u64, account: AccountId) -> Option<Vec<u64>> {
         let start = |day| (kind, day, AccountId([0; 32]));
         let earlier = self
             .sums
@@ -155,7 +155,7 @@ impl ShopActivity {
 
         [own, earlier.map(|(_, sum)| *sum).collect()]
             .into_iter()
-            .find(|all: &Vec<u64>| all.len() >= MIN_SAMPLES)
+            .find(|all: &Vec<u64>| all.len() >= MIN_BASELINE_SAMPLES)
     }
 
     /// Returns the baseline if `value` is unusually high, and `None` otherwise. The baseline is 0
@@ -168,7 +168,7 @@ impl ShopActivity {
         value: u64,
     ) -> Option<u64> {
         let Some(samples) = self
-            .samples(kind, day, account)
+            .baseline_samples(kind, day, account)
             .filter(|_| kind != AlertKind::AwardToSelf)
         else {
             // Without a baseline, use a fixed rule. Any award to oneself is an alert. Refunds are
@@ -177,7 +177,7 @@ impl ShopActivity {
                 AlertKind::AwardToSelf => 0,
                 AlertKind::HighRefunds => median(self.order_totals.clone()).saturating_mul(3),
                 AlertKind::HighReversals => {
-                    median(self.samples(AlertKind::HighAwards, day, account)?)
+                    median(self.baseline_samples(AlertKind::HighAwards, day, account)?)
                 }
                 _ => return None,
             };

@@ -14,11 +14,11 @@ use crate::customers::Purchase;
 use crate::forecast::RedemptionForecast;
 use crate::funnel::Funnel;
 
-const MAX_LINES: usize = 2_000_000;
+const MAX_ORDER_LINES: usize = 2_000_000;
 const MAX_PURCHASES: usize = 200_000;
 /// Maximum number of requests for one list.
 const MAX_PAGES: usize = 1000;
-const FORECAST_DAYS: u64 = 84;
+const FORECAST_HISTORY_DAYS: u64 = 84;
 
 /// Reads the insights of one merchant. The client needs a token of the merchant, of its staff or of
 /// an auditor. All methods fail with the [common errors](ChainClient#errors).
@@ -109,7 +109,7 @@ impl Insights<'_> {
                 }));
 
                 line_count += lines.len().max(1);
-                fits = line_count <= MAX_LINES && result.len() <= MAX_PURCHASES;
+                fits = line_count <= MAX_ORDER_LINES && result.len() <= MAX_PURCHASES;
                 fits
             };
             self.chain
@@ -239,7 +239,11 @@ impl Insights<'_> {
             };
         };
         let cut_ms = self
-            .visit_feed(Feed::Supply(points.0), days_ago(FORECAST_DAYS + 1), visit)
+            .visit_feed(
+                Feed::Supply(points.0),
+                days_ago(FORECAST_HISTORY_DAYS + 1),
+                visit,
+            )
             .await?;
 
         let today = now_ms() / DAY_MS;

@@ -6,10 +6,10 @@ use crate::customers::Purchase;
 
 /// Two products count as often bought together only if at least this many different buyers have had
 /// both in one order.
-const MIN_BUYERS: u32 = 5;
+const MIN_BUYERS_PER_PAIR: u32 = 5;
 /// Orders with more products are ignored: they say little about any pair, and their number of pairs
 /// is quadratic.
-const MAX_PRODUCTS: usize = 100;
+const MAX_PRODUCTS_PER_ORDER: usize = 100;
 
 /// An index of a shop's orders, for finding products that are often bought together.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ pub struct BoughtTogether {
 impl BoughtTogether {
     /// Indexes orders.
     pub fn new(mut purchases: Vec<Purchase>) -> Self {
-        purchases.retain(|purchase| purchase.products.len() <= MAX_PRODUCTS);
+        purchases.retain(|purchase| purchase.products.len() <= MAX_PRODUCTS_PER_ORDER);
         purchases.sort_by_key(|purchase| purchase.buyer);
 
         let mut by_product = HashMap::<u32, Vec<u32>>::new();
@@ -69,7 +69,7 @@ impl BoughtTogether {
 
         let frequent = pairs
             .into_iter()
-            .filter(|(_, (buyers, _))| *buyers >= MIN_BUYERS);
+            .filter(|(_, (buyers, _))| *buyers >= MIN_BUYERS_PER_PAIR);
         let mut ranked = Vec::from_iter(frequent.map(|(id, (buyers, _))| {
             (
                 f64::from(buyers) / (self.by_product[&id].len() as f64).sqrt(),

@@ -24,7 +24,7 @@ use wmall_runtime::out_file::{MAX_NAME_PREFIX_BYTES, SUFFIX};
 /// Smallest file whose interrupted download is kept for a later run.
 pub const MIN_RESUMED_BYTES: u64 = 16 << 20;
 /// Bytes per write. A download arrives in small parts, and each write is handed to another thread.
-const WRITE_BYTES: usize = 1 << 20;
+const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
 /// A locked part file.
 pub struct PartFile {
@@ -160,7 +160,7 @@ impl PartFile {
 
         let total: u64 = missing.iter().map(|range| range.end - range.start).sum();
         let writer = tokio::fs::File::from_std(self.file.try_clone().map_err(failed)?);
-        let mut writer = BufWriter::with_capacity(WRITE_BYTES, writer);
+        let mut writer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
         let mut done = self.size - total;
         for range in missing {
             writer

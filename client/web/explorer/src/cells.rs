@@ -8,14 +8,14 @@ use wmall_ledger::{AccountId, AssetId, TransactionId};
 use wmall_pages::{Cell, show_time};
 
 use crate::language::{tr, word};
-use crate::names::{self, Names, grouped, short};
+use crate::names::{self, Names, format_with_separators, shorten_id};
 
 pub(crate) fn none() -> Cell {
     Cell::new("", Value::Null)
 }
 
 pub(crate) fn count(number: u64) -> Cell {
-    Cell::new(grouped(number, 0), number).class("number")
+    Cell::new(format_with_separators(number, 0), number).class("number")
 }
 
 /// A time. Its JSON value is in milliseconds since the Unix epoch.
@@ -24,7 +24,7 @@ pub(crate) fn time(ms: u64) -> Cell {
 }
 
 pub(crate) fn block(height: u64) -> Cell {
-    Cell::new(grouped(height, 0), height).link(format!("/blocks/{height}"))
+    Cell::new(format_with_separators(height, 0), height).link(format!("/blocks/{height}"))
 }
 
 pub(crate) fn id(text: impl ToString) -> Cell {
@@ -32,7 +32,7 @@ pub(crate) fn id(text: impl ToString) -> Cell {
 }
 
 pub(crate) fn transaction(id: TransactionId) -> Cell {
-    Cell::new(short(&id.to_string()), id.to_string())
+    Cell::new(shorten_id(&id.to_string()), id.to_string())
         .class("id")
         .link(format!("/transactions/{id}"))
 }
@@ -63,7 +63,7 @@ pub(crate) fn link(text: &str, href: String) -> Cell {
 }
 
 /// Returns a variant's JSON name for display: translated, and with spaces for underscores.
-pub(crate) fn name_of(variant: impl Serialize) -> String {
+pub(crate) fn variant_label(variant: impl Serialize) -> String {
     word(
         &json!(variant)
             .as_str()

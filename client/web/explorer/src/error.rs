@@ -88,7 +88,7 @@ pub(crate) fn invalid_file(why: TillError) -> PageError {
 }
 
 /// Translates a message and formats it as a sentence, with a capital letter and a full stop.
-pub(crate) fn sentence(text: &str) -> String {
+pub(crate) fn translate_as_sentence(text: &str) -> String {
     let text = word(text);
     if is_chinese() && !text.is_ascii() {
         return text.trim_end_matches(['.', '。']).to_string() + "。";
@@ -106,10 +106,10 @@ impl PageError {
         Self { hint, ..self }
     }
 
-    pub(crate) fn blocks(&self) -> [Block; 3] {
+    pub(crate) fn to_page_blocks(&self) -> [Block; 3] {
         let code = Block::Facts(vec![("error_code", Cell::text(self.code).class("id"))]);
         [
-            Block::Notice(sentence(&self.reason)),
+            Block::Notice(translate_as_sentence(&self.reason)),
             Block::text(self.hint),
             code,
         ]
@@ -122,7 +122,7 @@ impl PageError {
             StatusCode::SERVICE_UNAVAILABLE => "Not available now",
             _ => "That did not work",
         };
-        Document::new(title).section("", self.blocks())
+        Document::new(title).section("", self.to_page_blocks())
     }
 
     pub(crate) fn json(&self) -> Value {

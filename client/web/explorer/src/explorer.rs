@@ -120,7 +120,7 @@ impl Explorer {
     pub async fn run(self) -> io::Result<()> {
         tokio::select! {
             served = http::serve(self.listener, self.server.clone()) => served,
-            never = self.server.site.watch() => match never {},
+            never = self.server.site.poll_validators() => match never {},
         }
     }
 }
@@ -157,7 +157,7 @@ impl Server {
     }
 
     /// Whether the key may sign for the account now.
-    async fn has_key(&self, account: &AccountId, key: &PublicKey) -> Result<bool> {
+    async fn key_signs_for_account(&self, account: &AccountId, key: &PublicKey) -> Result<bool> {
         Ok(self.site.chain.signs_for(key, account).await?)
     }
 
@@ -168,12 +168,12 @@ impl Server {
             .cookie(request, SESSION_COOKIE)
             .and_then(|session| session.split_once('.'));
         match session.and_then(|(account, key)| account.parse().ok().zip(key.parse().ok())) {
-            Some((account, Hex(key))) if self.has_key(&account, &key).await? => {
+            Some((account, Hex(key))) if self.key_signs_for_account(&account, &key).await? => {
                 self.site
-                    .visit(Some(account), self.auditors.contains(&account))
+                    .start_visit(Some(account), self.auditors.contains(&account))
                     .await
             }
-            _ => self.site.visit(None, false).await,
+            _ => self.site.start_visit(None, false).await,
         }
     }
 
@@ -221,7 +221,7 @@ impl Server {
         let signer = check_response(challenge, request.form().await?.text("response"));
         let (account, key) =
             signer.ok_or_else(|| failed("this is not a response to this browser's challenge"))?;
-        if !self.has_key(&account, &key).await? {
+        if !self.key_signs_for_account(&account, &key).await? {
             return Err(failed("this key may not sign for the account"));
         }
 
@@ -305,9 +305,11 @@ impl Server {
             );
         }
 
-        frame
-            .pages
-            .extend(visit.has_app().then(|| ("Wallet", "/app/".into())));
+        frame.pages.extend(
+            visit
+                .supports_phone_wallet()
+                .then(|| ("Wallet", "/app/".into())),
+        );
         frame.leave = frame.user.is_some().then_some(("Sign out", "/logout"));
         frame
             .user

@@ -24,7 +24,7 @@ const MAX_CONCURRENT_REQUESTS: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(45);
 const MAX_FORM_BYTES: usize = 256 << 10;
 const MAX_UPLOAD_BYTES: usize = 64 << 20;
-const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; \
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; \
                       manifest-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
 
 /// The parameters of a query string or of a form.
@@ -166,7 +166,7 @@ impl Request {
     }
 
     /// Reads a form that may have one file.
-    pub(crate) async fn upload(&self) -> Result<(Params, Bytes)> {
+    pub(crate) async fn read_form_with_file(&self) -> Result<(Params, Bytes)> {
         let Ok(boundary) = multer::parse_boundary(self.header(header::CONTENT_TYPE)) else {
             return Ok((self.form().await?, Bytes::new()));
         };
@@ -334,7 +334,7 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
         // The referrer policy is `same-origin`, not `no-referrer`. With the latter, browsers send
         // `Origin: null` with a form, and the check for cross-site forms would reject it.
         for (name, value) in [
-            (header::CONTENT_SECURITY_POLICY, POLICY),
+            (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
             (header::REFERRER_POLICY, "same-origin"),
             (header::CACHE_CONTROL, "no-store"),

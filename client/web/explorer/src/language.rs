@@ -10,7 +10,7 @@ use wmall_chain_runtime::Message;
 use wmall_pages::Language;
 pub(crate) use wmall_pages::translation::prefers_chinese;
 
-static CHINESE: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
+static CHINESE_TRANSLATIONS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     include_str!("../assets/zh.tsv")
         .lines()
         .filter_map(|line| line.split_once('\t'))
@@ -36,7 +36,7 @@ pub(crate) fn current() -> Language {
 /// unchanged.
 pub(crate) fn word(english: &str) -> &str {
     is_chinese()
-        .then(|| CHINESE.get(english).copied())
+        .then(|| CHINESE_TRANSLATIONS.get(english).copied())
         .flatten()
         .unwrap_or(english)
 }
@@ -44,7 +44,7 @@ pub(crate) fn word(english: &str) -> &str {
 /// Protects a user's text from translation. The page template translates every title, paragraph and
 /// option that matches a known English text, so such a text gets an invisible character (U+2060)
 /// appended.
-pub(crate) fn verbatim(text: &str) -> String {
+pub(crate) fn protect_from_translation(text: &str) -> String {
     if word(text) == text {
         text.into()
     } else {
@@ -53,7 +53,7 @@ pub(crate) fn verbatim(text: &str) -> String {
 }
 
 /// Translates a message's template, and leaves its arguments unchanged.
-pub(crate) fn message(english: &Message) -> Message {
+pub(crate) fn translate_message(english: &Message) -> Message {
     Message {
         template: word(&english.template).to_string().into(),
         arguments: english.arguments.clone(),
@@ -109,13 +109,16 @@ mod tests {
             }))
         };
 
-        CHINESE.iter().for_each(|(english, chinese)| {
+        CHINESE_TRANSLATIONS.iter().for_each(|(english, chinese)| {
             assert_eq!(placeholders(english), placeholders(chinese), "{english}")
         });
 
         IS_CHINESE.sync_scope(true, || {
             assert_eq!(tr!("Order {}", "Orders {}"), "订单 Orders {}");
-            assert!(word(&verbatim("Orders")).starts_with("Orders") && word("Orders") == "订单");
+            assert!(
+                word(&protect_from_translation("Orders")).starts_with("Orders")
+                    && word("Orders") == "订单"
+            );
         });
     }
 }

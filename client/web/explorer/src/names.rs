@@ -69,7 +69,7 @@ async fn read_all_pages<T, Q: TypedQuery<Response = Vec<T>>>(
 
 /// Formats units with thousands separators, and drops trailing zeros after the second decimal
 /// place.
-pub(crate) fn grouped(units: u64, decimals: u8) -> String {
+pub(crate) fn format_with_separators(units: u64, decimals: u8) -> String {
     let plain = show_amount(units, decimals);
     let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
     let digit = |(at, digit): (usize, char)| {
@@ -92,11 +92,11 @@ pub(crate) fn grouped(units: u64, decimals: u8) -> String {
 }
 
 pub(crate) fn point(units: u64) -> String {
-    format!("{} POINT", grouped(units, POINT_DECIMALS))
+    format!("{} POINT", format_with_separators(units, POINT_DECIMALS))
 }
 
 /// Shortens an address or an id.
-pub(crate) fn short(text: &str) -> String {
+pub(crate) fn shorten_id(text: &str) -> String {
     format!(
         "{text:.10}…{}",
         text.get(text.len().saturating_sub(6)..).unwrap_or_default()
@@ -139,16 +139,16 @@ impl Names {
         })
     }
 
-    pub(crate) fn point(&self) -> Option<AssetId> {
+    pub(crate) fn point_asset_id(&self) -> Option<AssetId> {
         self.backing.as_ref().map(|backing| backing.asset)
     }
 
-    pub(crate) fn wmall(&self) -> Option<AssetId> {
+    pub(crate) fn wmall_asset_id(&self) -> Option<AssetId> {
         self.equity.as_ref().map(|equity| equity.asset)
     }
 
     /// Finds an asset by its symbol, in any case, or by its id.
-    pub(crate) fn find(&self, text: &str) -> Option<&Asset> {
+    pub(crate) fn find_asset(&self, text: &str) -> Option<&Asset> {
         let has_symbol = |asset: &&Asset| {
             asset
                 .symbol
@@ -190,13 +190,13 @@ impl Names {
     pub(crate) fn amount(&self, asset: AssetId, units: u64) -> String {
         format!(
             "{} {}",
-            grouped(units, self.decimals(asset)),
+            format_with_separators(units, self.decimals(asset)),
             self.symbol(asset)
         )
     }
 
     /// Like [`Self::amount`], for the points of a merchant.
-    pub(crate) fn points(&self, merchant: &AccountId, units: u64) -> String {
+    pub(crate) fn format_points(&self, merchant: &AccountId, units: u64) -> String {
         let program = self.programs.get(merchant);
         program.map_or_else(
             || tr!("{} units of points", units),
@@ -223,7 +223,7 @@ impl Names {
     /// Returns a name, or else a shortened address.
     pub(crate) fn name_or_address(&self, account: &AccountId) -> String {
         self.name(account)
-            .map_or_else(|| short(&account.address()), Into::into)
+            .map_or_else(|| shorten_id(&account.address()), Into::into)
     }
 }
 
@@ -241,7 +241,7 @@ mod tests {
         ];
         let shown = ["0", "1,234,567", "10,000.00", "12.345", "0.5", "0.00000001"];
         assert_eq!(
-            all.map(|(units, decimals)| super::grouped(units, decimals)),
+            all.map(|(units, decimals)| super::format_with_separators(units, decimals)),
             shown
         );
     }

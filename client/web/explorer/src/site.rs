@@ -25,7 +25,7 @@ use wmall_runtime::clock::now_ms;
 use crate::cells::account_path;
 use crate::error::{Result, denied, unavailable};
 use crate::language::{tr, word};
-use crate::names::{self, Names, short};
+use crate::names::{self, Names, shorten_id};
 use crate::together::{FIRST_MODEL_WAIT, RecommendationCache};
 
 /// The time between two polls of all validators.
@@ -35,10 +35,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pages show a warning if the validator that serves them is more than this many blocks behind the
 /// chain.
-const MAX_LAG: u64 = 50;
+const MAX_BLOCKS_BEHIND: u64 = 50;
 
 /// Each validator's address and its status, if it responded.
-pub(crate) type Statuses = Vec<(String, Option<StatusView>)>;
+pub(crate) type ValidatorStatuses = Vec<(String, Option<StatusView>)>;
 
 /// The connections and caches that all requests share.
 pub(crate) struct Site {
@@ -52,7 +52,7 @@ pub(crate) struct Site {
     /// The cached names of members and assets, the block height at which they were read, and the
     /// earliest time to read them again.
     names: tokio::sync::Mutex<Option<(Arc<Names>, u64, Instant)>>,
-    statuses: Mutex<Statuses>,
+    statuses: Mutex<ValidatorStatuses>,
     /// The height of the last transaction that this process sent. Pages must show the chain at this
     /// height or later.
     sent_height: AtomicU64,
@@ -102,7 +102,7 @@ impl Site {
     }
 
     /// Polls the validators until the future is dropped.
-    pub(crate) async fn watch(&self) -> Infallible {
+    pub(crate) async fn poll_validators(&self) -> Infallible {
         loop {
             let all = self.chain.statuses().await.into_iter();
             *lock(&self.statuses) = all
@@ -112,13 +112,13 @@ impl Site {
         }
     }
 
-    pub(crate) fn statuses(&self) -> Statuses {
+    pub(crate) fn statuses(&self) -> ValidatorStatuses {
         lock(&self.statuses).clone()
     }
 
     /// Returns the median of the validators' final heights, which a single lying validator cannot
     /// raise.
-    fn chain_height(&self) -> u64 {
+    fn median_final_height(&self) -> u64 {
         let mut heights = Vec::from_iter(
             self.statuses()
                 .into_iter()
@@ -138,7 +138,7 @@ impl Site {
     /// Returns the shared connection, after replacing it if its validator is unresponsive or lags.
     pub(crate) async fn connection(&self) -> Result<(Arc<WsClient>, StatusView)> {
         let min_height = self
-            .chain_height()
+            .median_final_height()
             .max(self.sent_height.load(Ordering::Relaxed));
         let known = lock(&self.rpc).clone();
         if let Some(rpc) = known
@@ -176,7 +176,7 @@ impl Site {
     }
 
     /// Starts a visit by the holder of `account`, or an anonymous visit.
-    pub(crate) async fn visit(
+    pub(crate) async fn start_visit(
         &self,
         account: Option<AccountId>,
         is_auditor: bool,
@@ -193,7 +193,9 @@ impl Site {
         };
 
         let names = self.names(&rpc, status.height).await?;
-        let lag = self.chain_height().saturating_sub(status.final_height);
+        let lag = self
+            .median_final_height()
+            .saturating_sub(status.final_height);
         Ok(Visit {
             site: self,
             rpc,
@@ -226,11 +228,11 @@ impl Visit<'_> {
         names::query(&self.rpc, query).await
     }
 
-    pub(crate) async fn mall<T: DeserializeOwned>(&self, query: Query) -> Result<T> {
+    pub(crate) async fn query_mall<T: DeserializeOwned>(&self, query: Query) -> Result<T> {
         names::query_as(&self.rpc, "mall", json!(query)).await
     }
 
-    pub(crate) fn require(&self, audience: Audience) -> Result<()> {
+    pub(crate) fn require_audience(&self, audience: Audience) -> Result<()> {
         let hint = match self.viewer.accounts.is_empty() {
             true => "Sign in with a key that may see it.",
             false => {
@@ -245,7 +247,7 @@ impl Visit<'_> {
 
     /// Returns an account's cell. It links to the account's page if the caller may see that page,
     /// or else, for a merchant, to the page of its points.
-    pub(crate) fn account(&self, account: &AccountId) -> Cell {
+    pub(crate) fn account_link(&self, account: &AccountId) -> Cell {
         let cell = self.names.account_cell(account);
         match self.names.programs.get(account) {
             _ if self.viewer.may_see(Audience::Account(*account)) => {
@@ -260,7 +262,7 @@ impl Visit<'_> {
     }
 
     /// Returns the links to a wallet's forms. The explorer has none.
-    pub(crate) fn forms(&self, all: &[&'static str], query: &str) -> Block {
+    pub(crate) fn form_links(&self, all: &[&'static str], query: &str) -> Block {
         Block::Links(
             all.iter()
                 .filter(|_| self.can_sign)
@@ -284,18 +286,19 @@ impl Visit<'_> {
     }
 
     /// Whether the chain supports the phone wallet.
-    pub(crate) fn has_app(&self) -> bool {
+    pub(crate) fn supports_phone_wallet(&self) -> bool {
         self.has_mall() && self.has_protocol_4()
     }
 
     pub(crate) fn has_mall(&self) -> bool {
-        self.has_protocol_3() && self.names.point().is_some()
+        self.has_protocol_3() && self.names.point_asset_id().is_some()
     }
 
     /// Whether the chain has a market for this asset.
     pub(crate) fn is_traded(&self, asset: AssetId) -> bool {
         self.has_protocol_3()
-            && (self.names.wmall() == Some(asset) || self.names.program_of(asset).is_some())
+            && (self.names.wmall_asset_id() == Some(asset)
+                || self.names.program_of(asset).is_some())
     }
 
     /// Returns the merchants that the caller is, or works for.
@@ -324,7 +327,11 @@ impl Visit<'_> {
                 .map(|(label, path)| (label, path.to_string())),
         );
         pages.extend(self.has_mall().then(|| ("Mall", "/mall".into())));
-        pages.extend(self.names.wmall().map(|_| ("WMALL", "/equity".into())));
+        pages.extend(
+            self.names
+                .wmall_asset_id()
+                .map(|_| ("WMALL", "/equity".into())),
+        );
         pages.extend(
             self.has_protocol_4()
                 .then(|| ("Contracts", "/contracts".into())),
@@ -349,7 +356,7 @@ impl Visit<'_> {
             () if self.status.is_stalled() => {
                 Some("The chain has stalled: transactions are waiting for a block.".into())
             }
-            () if self.lag > MAX_LAG || self.status.is_behind() => Some(tr!(
+            () if self.lag > MAX_BLOCKS_BEHIND || self.status.is_behind() => Some(tr!(
                 "These pages are out of date: the validator that serves them is {} blocks behind.",
                 self.lag
             )),
@@ -368,7 +375,7 @@ impl Visit<'_> {
             banner,
             footer: tr!(
                 "Chain {} as {} reports it. Filters and charts use UTC days. To check a proof file offline, run: wmall chain verify --proof FILE.",
-                short(&self.status.chain.to_string()),
+                shorten_id(&self.status.chain.to_string()),
                 self.status.name
             ),
             ..Frame::default()

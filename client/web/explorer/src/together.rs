@@ -14,18 +14,18 @@ use wmall_ledger::AccountId;
 /// How long a page waits for a shop's recommendation model to be trained, if none is cached.
 pub(crate) const FIRST_MODEL_WAIT: Duration = Duration::from_secs(1);
 const MIN_RETRAIN_INTERVAL: Duration = Duration::from_secs(5);
-const MAX_SHOPS: usize = 64;
+const MAX_CACHED_SHOPS: usize = 64;
 const MAX_SUGGESTIONS: usize = 6;
 
 /// Each shop's model, and when it is due to be replaced.
 #[derive(Clone, Default)]
-pub(crate) struct RecommendationCache(Arc<Mutex<BTreeMap<AccountId, Model>>>);
+pub(crate) struct RecommendationCache(Arc<Mutex<BTreeMap<AccountId, CachedShopModel>>>);
 
 /// The suggested product ids for each product id, and the time when retraining is due.
-type Model = (Arc<HashMap<u32, Vec<u32>>>, Instant);
+type CachedShopModel = (Arc<HashMap<u32, Vec<u32>>>, Instant);
 
 impl RecommendationCache {
-    fn get(&self, merchant: &AccountId) -> Option<Model> {
+    fn get(&self, merchant: &AccountId) -> Option<CachedShopModel> {
         self.0
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -54,7 +54,7 @@ impl RecommendationCache {
         if let Some((&oldest, _)) = all
             .iter()
             .min_by_key(|(_, (_, due))| *due)
-            .filter(|_| all.len() >= MAX_SHOPS)
+            .filter(|_| all.len() >= MAX_CACHED_SHOPS)
         {
             all.remove(&oldest);
         }

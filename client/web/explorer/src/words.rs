@@ -6,26 +6,26 @@ use wmall_ledger::{Body, Event, LedgerEvent, Receipt};
 use wmall_pages::{Cell, show_time};
 
 use crate::cells;
-use crate::language::{message, tr, word};
-use crate::names::{Names, grouped};
+use crate::language::{tr, translate_message, word};
+use crate::names::{Names, format_with_separators};
 
 /// Returns a renderer for the parts of a message, which shows names and symbols instead of ids.
-pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
+pub(crate) fn part_renderer(names: &Names) -> impl Fn(&Part) -> Option<String> {
     |part| {
         Some(match part {
             Part::Text(text) => text.clone(),
             Part::Amount { asset, units } => names.amount(*asset, *units),
-            Part::Points { merchant, units } => names.points(merchant, *units),
+            Part::Points { merchant, units } => names.format_points(merchant, *units),
             Part::Quantity {
                 units,
                 decimals,
                 unit,
-            } => format!("{} {unit}", grouped(*units, *decimals)),
+            } => format!("{} {unit}", format_with_separators(*units, *decimals)),
             Part::Share(bps) => percent((*bps).into()),
             Part::Account(account) => names.name_or_address(account),
             Part::Asset(asset) => names.assets.get(asset)?.symbol.clone()?,
             Part::Time(ms) => show_time(*ms) + " UTC",
-            Part::Phrase(phrase) => message(phrase).render(&mut style(names)),
+            Part::Phrase(phrase) => translate_message(phrase).render(&mut part_renderer(names)),
             _ => return None,
         })
     }
@@ -33,8 +33,9 @@ pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
 
 /// Describes an action in one sentence. With a receipt, the sentence reports the outcome; without
 /// one, it says what the action asks for.
-pub(crate) fn action(names: &Names, body: &Body, receipt: Option<&Receipt>) -> String {
-    let text = message(&description(body, receipt).sentence).render(&mut style(names));
+pub(crate) fn describe_action(names: &Names, body: &Body, receipt: Option<&Receipt>) -> String {
+    let text =
+        translate_message(&description(body, receipt).sentence).render(&mut part_renderer(names));
     match receipt {
         Some(receipt) if first_use(receipt).is_some() => tr!("Repeat without effect: {}", text),
         Some(receipt) if receipt.code != 0 => tr!("Failed: {}", text),
@@ -49,24 +50,27 @@ pub(crate) fn notes(names: &Names, body: &Body) -> impl Iterator<Item = (&'stati
         .into_iter()
         .map(|(name, part)| match part {
             Part::Account(account) => (name, names.account_cell(&account)),
-            part => (name, cells::words(part.render(&mut style(names)))),
+            part => (name, cells::words(part.render(&mut part_renderer(names)))),
         })
 }
 
 pub(crate) fn event(names: &Names, event: &Event) -> String {
-    message(&describe_event(event)).render(&mut style(names))
+    translate_message(&describe_event(event)).render(&mut part_renderer(names))
 }
 
 pub(crate) fn price(price: u64) -> String {
-    format!("{} POINT", grouped(price, PRICE_DECIMALS))
+    format!("{} POINT", format_with_separators(price, PRICE_DECIMALS))
 }
 
 pub(crate) fn percent(bps: u64) -> String {
-    format!("{}%", grouped(bps, 2).trim_end_matches(".00"))
+    format!(
+        "{}%",
+        format_with_separators(bps, 2).trim_end_matches(".00")
+    )
 }
 
 /// Describes a scheduled action, or the part of a receipt that the caller may see.
-pub(crate) fn effects(names: &Names, receipt: &Receipt) -> String {
+pub(crate) fn describe_effects(names: &Names, receipt: &Receipt) -> String {
     let shown = receipt
         .events
         .iter()

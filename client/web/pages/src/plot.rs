@@ -47,7 +47,7 @@ struct Drawing<'a> {
 }
 
 /// Returns the smallest round number that is at least `max`.
-fn round_up(max: f64) -> f64 {
+fn axis_maximum(max: f64) -> f64 {
     let power = 10f64.powf(if max > 0.0 { max.log10().floor() } else { 0.0 });
     let steps = [1.0, 2.0, 4.0, 6.0, 8.0].map(|step| step * power);
     steps
@@ -80,7 +80,7 @@ fn format_number(value: f64) -> String {
 impl Plot {
     /// Returns the SVG path of the series at index `position`. `top` is the value at the top of the
     /// chart.
-    fn path(&self, position: usize, points: &[(u64, f64)], top: f64) -> String {
+    fn series_svg_path(&self, position: usize, points: &[(u64, f64)], top: f64) -> String {
         let (from, until) = self.span_ms;
         let x = |ms: u64| {
             WIDTH * (ms.clamp(from, until.max(from)) - from) as f64
@@ -116,7 +116,7 @@ impl Plot {
                 .flat_map(|(_, points)| points)
                 .map(|(_, value)| *value)
         };
-        let top = round_up(values().fold(0.0, f64::max));
+        let top = axis_maximum(values().fold(0.0, f64::max));
 
         let describe = |(name, points): &(&str, Vec<(u64, f64)>)| match points.last() {
             Some((_, last)) => format!(
@@ -148,7 +148,7 @@ impl Plot {
                 .series
                 .iter()
                 .enumerate()
-                .map(|(at, (_, points))| self.path(at, points, top))
+                .map(|(at, (_, points))| self.series_svg_path(at, points, top))
                 .collect(),
         })
     }

@@ -9,7 +9,7 @@
 //! segment are kept until the piece is replaced: it may be the last one left, and a later read of the sector
 //! may succeed. Where record headers are unreadable, the index identifies the pieces.
 //!
-//! Each disk has one compaction thread, which holds at most [`BATCH_BYTES`] in memory. To give client
+//! Each disk has one compaction thread, which holds at most [`MAX_BATCH_BYTES`] in memory. To give client
 //! requests priority, it pauses after each batch for as long as the batch took, unless the disk is full.
 
 pub(super) mod policy;
@@ -35,9 +35,9 @@ use super::piece::{
 use super::stats::DiskStats;
 
 /// Maximum number of bytes copied in one batch.
-const BATCH_BYTES: u64 = 8 << 20;
+const MAX_BATCH_BYTES: u64 = 8 << 20;
 /// Maximum number of records in one batch. Must be below the capacity of the journal's queue.
-const BATCH_RECORDS: usize = 1024;
+const MAX_BATCH_RECORDS: usize = 1024;
 /// Delay before retrying a segment that could not be compacted.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Delay before compacting a segment again after a corrupt piece in it had to be kept. Such a piece
@@ -45,7 +45,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 const BAD_PIECE_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// How long a disk stays marked as full. It then tries accepting puts again, because another
 /// program may have freed space.
-const FULL_RETRY_DELAY: Duration = Duration::from_secs(30);
+const FULL_DISK_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Index entries read per page when searching for the pieces in a damaged region.
 const INDEX_PAGE_SIZE: usize = 4096;
 /// Size of a tombstone record in a segment, in bytes.
@@ -118,12 +118,12 @@ impl Compactor {
                 last_full_check = Instant::now();
                 self.stats.set_full(true);
             }
-            if last_full_check.elapsed() >= FULL_RETRY_DELAY {
+            if last_full_check.elapsed() >= FULL_DISK_RETRY_DELAY {
                 last_full_check = Instant::now();
                 self.stats.set_full(false);
             }
 
-            if self.sweep(stop).is_break() {
+            if self.compact_eligible_segments(stop).is_break() {
                 return;
             }
             self.ballast.restore();
@@ -131,7 +131,10 @@ impl Compactor {
     }
 
     /// Compacts segments until none qualifies. Returns `Break` if the disk is being closed.
-    pub(super) fn sweep(&mut self, stop: &mpsc::Receiver<()>) -> ControlFlow<()> {
+    pub(super) fn compact_eligible_segments(
+        &mut self,
+        stop: &mpsc::Receiver<()>,
+    ) -> ControlFlow<()> {
         while let Some((victim, least)) = self.pick_segment() {
             let segment = victim.number;
             let _task = wmall_traces::task("compaction", Some(&self.name), None).entered();
@@ -152,7 +155,8 @@ impl Compactor {
                 }
                 Err(SkipReason::OldestFirst(oldest)) => self.forced_next = Some(oldest),
                 Err(SkipReason::Unprofitable(garbage)) => {
-                    self.unprofitable.record(victim, self.oldest(), garbage)
+                    self.unprofitable
+                        .record(victim, self.oldest_segment(), garbage)
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -209,7 +213,7 @@ impl Compactor {
             .into_iter()
             .filter(|s| !self.is_postponed(s.number))
             .collect();
-        let oldest = self.oldest();
+        let oldest = self.oldest_segment();
         pick_segment(&candidates, oldest, &mut self.unprofitable, least)
             .map(|segment| (segment, least))
     }
@@ -218,7 +222,7 @@ impl Compactor {
         self.postponed.iter().any(|(given, _)| *given == segment)
     }
 
-    fn oldest(&self) -> u64 {
+    fn oldest_segment(&self) -> u64 {
         self.journal.segments().first().copied().unwrap_or_default()
     }
 
@@ -230,14 +234,14 @@ impl Compactor {
         stop: &mpsc::Receiver<()>,
     ) -> Result<(), SkipReason> {
         // Records of a recently sealed segment may not be indexed yet.
-        self.catch_up()?;
+        self.wait_for_index_writer()?;
 
         let (mut carried, garbage) = self.live_records(segment)?;
         // Copy pieces first: if a bad piece aborts the compaction, no stamps or tombstones have been written
         // needlessly.
         carried.sort_by_key(|carried| !matches!(carried, LiveRecord::Piece(..)));
 
-        let oldest = self.oldest();
+        let oldest = self.oldest_segment();
         let tombstones = carried
             .iter()
             .filter(|c| matches!(c, LiveRecord::Tombstone(_)))
@@ -286,7 +290,7 @@ impl Compactor {
             }
         }
 
-        self.finish(segment)
+        self.delete_compacted_segment(segment)
     }
 
     /// Reads and verifies all pieces that are to be copied, and reports the bad ones.
@@ -294,11 +298,11 @@ impl Compactor {
         for carried in carried {
             if let LiveRecord::Piece(header, position, length) = carried
                 && self
-                    .read(header, *position, *length)
+                    .read_as_copy_record(header, *position, *length)
                     .map_err(SkipReason::Piece)?
                     .is_none()
             {
-                self.report(header, *position)?;
+                self.handle_bad_piece(header, *position)?;
             }
         }
         Ok(())
@@ -309,7 +313,7 @@ impl Compactor {
         let mut carried = Vec::new();
         let mut garbage = 0;
         let mut gaps = Vec::new();
-        let oldest = self.oldest();
+        let oldest = self.oldest_segment();
         let mut failed = None;
 
         let visit = |found: wmall_journal::Found<'_>| {
@@ -376,7 +380,7 @@ impl Compactor {
                 };
 
                 let is_in_damage = is_damaged(&located.position);
-                let is_held = held_until_ms >= self.stats.fenced_before_ms();
+                let is_held = held_until_ms >= self.stats.upload_fence_ms();
                 if located.state == PieceState::Trash || !(is_in_damage || is_held) {
                     continue;
                 }
@@ -404,7 +408,7 @@ impl Compactor {
     }
 
     /// Waits until the index writer has applied all operations queued so far.
-    fn catch_up(&self) -> Result<(), SkipReason> {
+    fn wait_for_index_writer(&self) -> Result<(), SkipReason> {
         let (sender, done) = mpsc::channel();
         self.send(IndexOp::EndMoves(Vec::new(), sender))?;
         done.recv().map_err(|_| SkipReason::Closing)
@@ -458,7 +462,7 @@ impl Compactor {
     /// timestamp. A later start means that the record is about to be indexed.
     fn preserves_retention(&self, held: &IndexEntry, header: &PieceHeader) -> bool {
         let started = header.upload.started_ms();
-        started >= held.held_until_ms.max(self.stats.fenced_before_ms())
+        started >= held.held_until_ms.max(self.stats.upload_fence_ms())
     }
 
     /// Copies a batch of live records to the end of the journal, and points the index at the
@@ -489,7 +493,7 @@ impl Compactor {
                         match held.map(|held| {
                             held.is_some_and(|held| self.preserves_retention(&held, header))
                         }) {
-                            Ok(true) => records.push((None, stamp(header))),
+                            Ok(true) => records.push((None, stamp_record(header))),
                             Ok(false) => {}
                             Err(error) => failure = Some(error.into()),
                         }
@@ -501,13 +505,15 @@ impl Compactor {
                         from: *position,
                         to: None,
                     });
-                    match self.read(header, *position, *length) {
+                    match self.read_as_copy_record(header, *position, *length) {
                         Ok(Some(record)) => records.push((Some(moves.len() - 1), record)),
-                        Ok(None) => failure = self.report(header, *position).err().or(failure),
+                        Ok(None) => {
+                            failure = self.handle_bad_piece(header, *position).err().or(failure)
+                        }
                         Err(error) => failure = Some(SkipReason::Piece(error)),
                     }
                 }
-                LiveRecord::Stamp(header) => records.push((None, stamp(header))),
+                LiveRecord::Stamp(header) => records.push((None, stamp_record(header))),
                 LiveRecord::Tombstone(tombstone) => {
                     let meta = tombstone.encode();
                     records.push((
@@ -586,7 +592,7 @@ impl Compactor {
 
     /// Reads a piece and builds its copy record. Returns `None` if the piece is corrupt or its sectors are
     /// unreadable.
-    fn read(
+    fn read_as_copy_record(
         &self,
         header: &PieceHeader,
         position: Position,
@@ -617,7 +623,7 @@ impl Compactor {
 
     /// Reports a bad piece for repair. Fails with `SkipReason::Bad` if the piece must be kept until it is replaced;
     /// otherwise discards it.
-    fn report(&self, header: &PieceHeader, position: Position) -> Result<(), SkipReason> {
+    fn handle_bad_piece(&self, header: &PieceHeader, position: Position) -> Result<(), SkipReason> {
         tracing::error!(
             name: "a_piece_is_rotten",
             disk = %self.name, chunk = %header.chunk,
@@ -644,7 +650,7 @@ impl Compactor {
     }
 
     /// Flushes the index, then deletes the segment. All its live records must have been copied.
-    pub(super) fn finish(&self, segment: u64) -> Result<(), SkipReason> {
+    pub(super) fn delete_compacted_segment(&self, segment: u64) -> Result<(), SkipReason> {
         let (sender, written) = mpsc::channel();
         self.send(IndexOp::Barrier(sender))?;
         if !written.recv().map_err(|_| SkipReason::Closing)? {
@@ -664,7 +670,7 @@ impl Compactor {
     }
 }
 
-fn stamp(header: &PieceHeader) -> Record {
+fn stamp_record(header: &PieceHeader) -> Record {
     Record {
         kind: KIND_STAMP,
         meta: header.encode(),
@@ -680,12 +686,12 @@ fn batch_length(carried: &[LiveRecord]) -> usize {
             LiveRecord::Piece(_, _, length) => u64::from(*length),
             _ => 64,
         };
-        bytes <= BATCH_BYTES
+        bytes <= MAX_BATCH_BYTES
     };
 
     carried
         .iter()
-        .take(BATCH_RECORDS)
+        .take(MAX_BATCH_RECORDS)
         .take_while(fits)
         .count()
         .max(1)

@@ -68,7 +68,7 @@ impl UnprofitableSegments {
 
     /// Returns whether an earlier measurement of `segment` still applies and found too little
     /// garbage.
-    fn rules_out(&self, segment: &SealedSegment, oldest: u64, least: f64) -> bool {
+    fn has_too_little_garbage(&self, segment: &SealedSegment, oldest: u64, least: f64) -> bool {
         self.0
             .get(&segment.number)
             .is_some_and(|(live_bytes, old, garbage)| {
@@ -93,7 +93,9 @@ pub(in crate::disk) fn pick_segment(
     unprofitable.forget_all_but(segments);
     segments
         .iter()
-        .filter(|s| s.dead_ratio() >= least && !unprofitable.rules_out(s, oldest, least))
+        .filter(|s| {
+            s.dead_ratio() >= least && !unprofitable.has_too_little_garbage(s, oldest, least)
+        })
         .max_by(|a, b| {
             a.dead_ratio()
                 .total_cmp(&b.dead_ratio())

@@ -32,13 +32,13 @@ pub(crate) struct PieceLocation {
 
 impl PieceLocation {
     /// Returns whether the piece can serve `slot`. A replica can serve any slot, a shard only its own.
-    pub(crate) fn fits(&self, slot: u8) -> bool {
+    pub(crate) fn can_serve_slot(&self, slot: u8) -> bool {
         self.shard.is_none() || self.slot == slot
     }
 
     /// Returns whether this shard supersedes an incoming one, which is for another slot and an older replica
     /// set version. This happens when a slot moves during a slow write.
-    pub(super) fn is_later_than(&self, header: &PieceHeader) -> bool {
+    pub(super) fn supersedes(&self, header: &PieceHeader) -> bool {
         self.shard.is_some() && self.slot != header.slot && self.row_version > header.row_version
     }
 

@@ -16,18 +16,18 @@ pub(super) const FEED_KEY: &[u8] = b"\x01feed";
 pub(super) const FENCE_KEY: &[u8] = b"\x01fence";
 /// This key exists while the disk has lost pieces without knowing which, and has not told the
 /// metadata nodes yet.
-pub(super) const LOSS_KEY: &[u8] = b"\x01loss";
+pub(super) const UNREPORTED_LOSS_KEY: &[u8] = b"\x01loss";
 pub(super) const COUNTS_KEY: &[u8] = b"\x01usage";
 /// Key prefix of piece entries.
-pub(super) const PIECES: u8 = b'p';
+pub(super) const PIECE_PREFIX: u8 = b'p';
 /// Key prefix that lists staged pieces, so that they can be found without a full scan.
-pub(super) const STAGED: u8 = b's';
+pub(super) const STAGED_PREFIX: u8 = b's';
 /// Key prefix that lists trash pieces, so that they can be found without a full scan.
-pub(super) const TRASH: u8 = b't';
+pub(super) const TRASH_PREFIX: u8 = b't';
 /// Key prefix of the live byte count of each segment.
-pub(super) const SEGMENTS: u8 = b'u';
+pub(super) const SEGMENT_PREFIX: u8 = b'u';
 
-pub(super) fn kind_key(kind: u8, key: &PoolChunk) -> Vec<u8> {
+pub(super) fn prefixed_key(kind: u8, key: &PoolChunk) -> Vec<u8> {
     let mut out = Vec::with_capacity(35);
     out.push(kind);
     out.extend_from_slice(&key.pool.0.to_be_bytes());
@@ -36,11 +36,11 @@ pub(super) fn kind_key(kind: u8, key: &PoolChunk) -> Vec<u8> {
 }
 
 pub(super) fn piece_key(key: &PoolChunk) -> Vec<u8> {
-    kind_key(PIECES, key)
+    prefixed_key(PIECE_PREFIX, key)
 }
 
 pub(super) fn segment_key(segment: u64) -> Vec<u8> {
-    [&[SEGMENTS], segment.to_be_bytes().as_slice()].concat()
+    [&[SEGMENT_PREFIX], segment.to_be_bytes().as_slice()].concat()
 }
 
 pub(super) fn parse_key(key: &[u8]) -> Option<PoolChunk> {
@@ -65,14 +65,21 @@ pub(super) fn decode_pair(bytes: &[u8]) -> Option<(u64, u64)> {
 
 /// Flag in the state byte: the piece is a shard. Its digest, chunk length and replica set version then
 /// precede the retention timestamp.
-const IS_SHARD: u8 = 0x80;
+const SHARD_FLAG: u8 = 0x80;
 
 pub(super) fn encode_entry(held: &IndexEntry) -> Vec<u8> {
     let located = &held.location;
     let mut out = encode_pair(located.position.segment, located.position.offset);
     out.extend_from_slice(&located.length.to_le_bytes());
     out.push(located.slot);
-    out.push(located.state as u8 | if located.shard.is_some() { IS_SHARD } else { 0 });
+    out.push(
+        located.state as u8
+            | if located.shard.is_some() {
+                SHARD_FLAG
+            } else {
+                0
+            },
+    );
 
     if let Some(Shard {
         digest,
@@ -94,7 +101,7 @@ pub(super) fn decode_entry(bytes: &[u8]) -> Option<IndexEntry> {
 
     let mut shard = None;
     let mut row_version = 0;
-    if flags & IS_SHARD != 0 {
+    if flags & SHARD_FLAG != 0 {
         let (digest, rest) = tail.split_first_chunk::<32>()?;
         let (length, rest) = rest.split_first_chunk::<4>()?;
         let (version, rest) = rest.split_first_chunk::<8>()?;
@@ -106,7 +113,7 @@ pub(super) fn decode_entry(bytes: &[u8]) -> Option<IndexEntry> {
         tail = rest;
     }
 
-    let state = match flags & !IS_SHARD {
+    let state = match flags & !SHARD_FLAG {
         0 => PieceState::Staged,
         1 => PieceState::Live,
         2 => PieceState::Trash,

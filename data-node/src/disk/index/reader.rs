@@ -7,8 +7,8 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 
 use super::layout::{
-    FEED_KEY, LOSS_KEY, PIECES, STAGED, TRASH, decode_entry, decode_pair, kind_key, parse_key,
-    piece_key,
+    FEED_KEY, PIECE_PREFIX, STAGED_PREFIX, TRASH_PREFIX, UNREPORTED_LOSS_KEY, decode_entry,
+    decode_pair, parse_key, piece_key, prefixed_key,
 };
 use super::{IndexEntry, PieceLocation, PieceState};
 
@@ -35,13 +35,13 @@ impl IndexReader {
             .filter(|l| l.state != PieceState::Trash))
     }
 
-    fn keys(
+    fn keys_with_prefix(
         &self,
         kind: u8,
         after: Option<&PoolChunk>,
         limit: usize,
     ) -> Result<Vec<PoolChunk>, StoreError> {
-        let after = after.map(|a| kind_key(kind, a));
+        let after = after.map(|a| prefixed_key(kind, a));
         let pairs = self.0.scan(&[kind], after.as_deref(), limit)?;
         Ok(pairs.iter().filter_map(|(key, _)| parse_key(key)).collect())
     }
@@ -52,7 +52,7 @@ impl IndexReader {
     /// Every committed piece leaves a deleted key in the list of staged pieces, which a scan has to
     /// skip. One call therefore covers only the chunk ids that share their first `depth` bytes, and
     /// may return no key.
-    pub(crate) fn staged(
+    pub(crate) fn list_staged(
         &self,
         after: Option<&PoolChunk>,
         limit: usize,
@@ -63,10 +63,10 @@ impl IndexReader {
         };
 
         end.chunk.0[depth..].fill(0xff);
-        let mut prefix = kind_key(STAGED, &end);
+        let mut prefix = prefixed_key(STAGED_PREFIX, &end);
         prefix.truncate(prefix.len() - size_of::<ChunkId>() + depth);
         let after = after
-            .map(|after| kind_key(STAGED, after))
+            .map(|after| prefixed_key(STAGED_PREFIX, after))
             .filter(|after| after.starts_with(&prefix));
 
         let keys = Vec::from_iter(
@@ -86,7 +86,7 @@ impl IndexReader {
         after: Option<&PoolChunk>,
         limit: usize,
     ) -> Result<Vec<PoolChunk>, StoreError> {
-        self.keys(PIECES, after, limit)
+        self.keys_with_prefix(PIECE_PREFIX, after, limit)
     }
 
     /// Returns up to `limit` keys of pieces of `pool` in an inclusive chunk id range, starting after `after`.
@@ -103,7 +103,7 @@ impl IndexReader {
         first.pop();
         let after = after.map_or(first, piece_key);
 
-        let pairs = self.0.scan(&[PIECES], Some(&after), limit)?;
+        let pairs = self.0.scan(&[PIECE_PREFIX], Some(&after), limit)?;
         let keys = pairs.iter().filter_map(|(key, _)| parse_key(key));
         Ok(keys
             .take_while(|key| key.pool == pool && key.chunk <= high)
@@ -112,12 +112,12 @@ impl IndexReader {
 
     /// Returns up to `limit` trash pieces. At startup, these are the pieces whose tombstones may not have
     /// been written.
-    pub(crate) fn trash(&self, limit: usize) -> Result<Vec<PoolChunk>, StoreError> {
-        self.keys(TRASH, None, limit)
+    pub(crate) fn list_trash(&self, limit: usize) -> Result<Vec<PoolChunk>, StoreError> {
+        self.keys_with_prefix(TRASH_PREFIX, None, limit)
     }
 
     /// Returns the commit feed position and epoch, or `None` if this index has never followed the feed.
-    pub(crate) fn feed(&self) -> Result<Option<(u64, u64)>, StoreError> {
+    pub(crate) fn feed_position_and_epoch(&self) -> Result<Option<(u64, u64)>, StoreError> {
         Ok(self.0.get(FEED_KEY)?.and_then(|b| decode_pair(&b)))
     }
 
@@ -132,8 +132,8 @@ impl IndexReader {
 
     /// Returns whether the disk has lost pieces without knowing which, and has not told the
     /// metadata nodes yet.
-    pub(crate) fn lost(&self) -> Result<bool, StoreError> {
-        Ok(self.0.get(LOSS_KEY)?.is_some())
+    pub(crate) fn has_unreported_loss(&self) -> Result<bool, StoreError> {
+        Ok(self.0.get(UNREPORTED_LOSS_KEY)?.is_some())
     }
 
     pub(crate) fn has_failed(&self) -> bool {

@@ -27,13 +27,13 @@ impl Index {
 
         match held {
             Some(held)
-                if held.location.position >= position || held.location.is_later_than(header) =>
+                if held.location.position >= position || held.location.supersedes(header) =>
             {
                 self.put(batch, &header.key(), held);
                 Ok(())
             }
             Some(held) if header.shard.is_some() => {
-                self.replace(batch, header, held, position, length)
+                self.replace_with_copied_shard(batch, header, held, position, length)
             }
             Some(held) => self.relocate(batch, &header.key(), held, position),
             // The original's segment was deleted, so take the retention timestamp from the copy's upload.
@@ -43,7 +43,7 @@ impl Index {
 
     /// Replaces an entry's location and shard details with those of a copied shard, keeping its state and
     /// retention timestamp.
-    fn replace(
+    fn replace_with_copied_shard(
         &mut self,
         batch: &mut IndexBatch,
         header: &PieceHeader,

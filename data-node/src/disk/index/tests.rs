@@ -69,11 +69,11 @@ fn rewritten_piece_counts_once_and_keeps_its_state() {
         index.live_bytes[&1],
         Journal::record_bytes(header_length(None), 10)
     );
-    assert_eq!(index.reader().staged(None, 10, 0).unwrap().0, [key(3)]);
+    assert_eq!(index.reader().list_staged(None, 10, 0).unwrap().0, [key(3)]);
 
     change(&mut index, |i, b| {
         assert!(i.mark_committed(b, &key(3)).unwrap());
-        i.set_feed(b, 77, 3);
+        i.set_feed_position(b, 77, 3);
     });
 
     insert(&mut index, 3, 7, at(2, 256));
@@ -87,14 +87,24 @@ fn rewritten_piece_counts_once_and_keeps_its_state() {
         (index.live_bytes[&1], index.live_bytes[&2]),
         (0, Journal::record_bytes(header_length(None), 10))
     );
-    assert!(index.reader().staged(None, 10, 0).unwrap().0.is_empty());
+    assert!(
+        index
+            .reader()
+            .list_staged(None, 10, 0)
+            .unwrap()
+            .0
+            .is_empty()
+    );
 
     index.reader().flush();
     drop(index);
     let (index, from) = Index::open(&directory.path().join("index")).unwrap();
     assert_eq!(from, Some(at(2, 256)));
     assert_eq!(
-        (index.counts.pieces, index.reader().feed().unwrap()),
+        (
+            index.counts.pieces,
+            index.reader().feed_position_and_epoch().unwrap()
+        ),
         (1, Some((77, 3)))
     );
     assert_eq!(
@@ -126,7 +136,7 @@ fn piece_is_kept_until_fence_passes_its_retention() {
         ))
         .unwrap()
     );
-    let release = |index: &mut Index| change(index, |i, b| i.release(b, &key(1))).unwrap();
+    let release = |index: &mut Index| change(index, |i, b| i.release_piece(b, &key(1))).unwrap();
     assert_eq!(release(&mut index), None);
     assert_eq!(
         index.reader().get(&key(1)).unwrap().unwrap().state,
@@ -151,7 +161,7 @@ fn piece_is_kept_until_fence_passes_its_retention() {
         None,
         "trash is not seen"
     );
-    assert_eq!(index.reader().trash(10).unwrap(), [key(1)]);
+    assert_eq!(index.reader().list_trash(10).unwrap(), [key(1)]);
     assert_eq!(
         (index.counts, index.live_bytes[&1]),
         (PieceCounts::default(), 0)
@@ -390,8 +400,12 @@ fn staged_scan_stops_at_end_of_each_range() {
     change(&mut index, |i, b| i.mark_committed(b, &key(2)).unwrap());
 
     let pages = |limit, depth| {
-        let page =
-            |after: Option<PoolChunk>| index.reader().staged(after.as_ref(), limit, depth).unwrap();
+        let page = |after: Option<PoolChunk>| {
+            index
+                .reader()
+                .list_staged(after.as_ref(), limit, depth)
+                .unwrap()
+        };
         Vec::from_iter(
             std::iter::successors(Some(page(None)), |(_, next)| {
                 next.map(|next| page(Some(next)))

@@ -11,23 +11,23 @@ impl DiskStore {
     /// Returns whether the disk has lost pieces without knowing which, and has not told the
     /// metadata nodes yet.
     pub(crate) fn has_unreported_loss(&self) -> bool {
-        self.stats.lost()
+        self.stats.has_unreported_loss()
     }
 
     /// Clears the data loss flag, once the loss has been reported to the metadata nodes.
-    pub(crate) fn loss_reported(&self) {
+    pub(crate) fn mark_loss_reported(&self) {
         let _ = self.index_ops.send(IndexOp::LossReported);
     }
 
     /// Queues a report that a requested piece is missing, although the cluster map assigns it to this disk.
     /// The metadata nodes check whether the chunk is committed at all.
     pub(crate) fn report_missing(&self, key: PoolChunk, asked_by: &NodeName) {
-        self.stats.add_requested(key, asked_by);
+        self.stats.queue_missing_piece(key, asked_by);
     }
 
     /// Removes and returns the missing pieces that callers have requested since the last call.
-    pub(crate) fn take_requested(&self) -> Vec<PoolChunk> {
-        self.stats.take_requested()
+    pub(crate) fn take_missing_pieces(&self) -> Vec<PoolChunk> {
+        self.stats.take_missing_pieces()
     }
 
     /// Removes and returns up to `limit` pieces that were found corrupt or missing.
@@ -41,8 +41,8 @@ impl DiskStore {
     }
 
     /// Removes and returns up to `limit` shards that may differ from the committed ones.
-    pub(crate) fn take_doubted(&self, limit: usize) -> Vec<DoubtedPiece> {
-        self.stats.take_doubted(limit)
+    pub(crate) fn take_pending_digest_checks(&self, limit: usize) -> Vec<DoubtedPiece> {
+        self.stats.take_pending_digest_checks(limit)
     }
 
     /// Requeues problems that could not be reported.
@@ -52,6 +52,6 @@ impl DiskStore {
             .for_each(|key| self.stats.add_corrupt(key));
         doubted
             .into_iter()
-            .for_each(|piece| self.stats.add_doubted(piece));
+            .for_each(|piece| self.stats.queue_digest_check(piece));
     }
 }

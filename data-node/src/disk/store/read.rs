@@ -23,7 +23,7 @@ impl DiskStore {
         slot: u8,
         nonce: [u8; 16],
     ) -> Result<Option<SignedAttestation>, RpcError> {
-        let fitting = self.locate(key)?.filter(|l| l.fits(slot));
+        let fitting = self.locate(key)?.filter(|l| l.can_serve_slot(slot));
         Ok(fitting.and_then(|located| self.signer.attest(key, slot, located.length, nonce)))
     }
 
@@ -53,7 +53,7 @@ impl DiskStore {
 
     /// Returns the committed chunks in an inclusive id range for which this disk holds the piece of `slot`. A
     /// replica is valid for any slot. Blocking.
-    pub(crate) fn live_between(
+    pub(crate) fn committed_chunks_in_range(
         &self,
         pool: PoolId,
         range: (ChunkId, ChunkId),
@@ -72,7 +72,7 @@ impl DiskStore {
             ))?;
             for key in &page {
                 let located = self.fail_on_index_error(self.reader.get(key))?;
-                if located.is_some_and(|l| l.state == PieceState::Live && l.fits(slot)) {
+                if located.is_some_and(|l| l.state == PieceState::Live && l.can_serve_slot(slot)) {
                     live.push(key.chunk);
                 }
             }
@@ -86,7 +86,7 @@ impl DiskStore {
 
     /// Returns a page of the pieces that are not known to be committed, and the cursor for the next
     /// page. The scan has a time limit, so an empty page does not mean that the listing has ended.
-    pub(crate) fn staged(
+    pub(crate) fn list_staged(
         &self,
         mut after: Option<PoolChunk>,
         limit: usize,
@@ -103,7 +103,7 @@ impl DiskStore {
         let started = std::time::Instant::now();
         let mut page = Vec::new();
         loop {
-            let (keys, next) = self.fail_on_index_error(self.reader.staged(
+            let (keys, next) = self.fail_on_index_error(self.reader.list_staged(
                 after.as_ref(),
                 limit - page.len(),
                 depth,

@@ -126,7 +126,10 @@ async fn index_ahead_of_journal_is_rebuilt() {
 
         let disk = open(directory.path());
         assert_eq!(
-            (disk.usage().pieces, disk.reader.lost().unwrap()),
+            (
+                disk.usage().pieces,
+                disk.reader.has_unreported_loss().unwrap()
+            ),
             (1, true)
         );
     }
@@ -179,7 +182,7 @@ async fn corrupt_piece_is_detected() {
 
     assert_eq!(disk.check(&key(&content)).unwrap(), PieceCheck::Bad);
     assert_eq!(
-        disk.stamp(header(&content, 2)).await.unwrap(),
+        disk.retain_for_upload(header(&content, 2)).await.unwrap(),
         None,
         "and it is not promised again"
     );
@@ -262,7 +265,12 @@ async fn deletion_persists_but_spares_retained_pieces() {
     }
 
     // A second upload gets a receipt for the stored piece, which retains it.
-    assert!(disk.stamp(header(&claimed, 5)).await.unwrap().is_some());
+    assert!(
+        disk.retain_for_upload(header(&claimed, 5))
+            .await
+            .unwrap()
+            .is_some()
+    );
 
     let all = [&gone, &claimed, &again];
     let mut items: Vec<FeedItem> = all.iter().map(|c| committed(c)).collect();
@@ -272,7 +280,7 @@ async fn deletion_persists_but_spares_retained_pieces() {
     wait_idle(&disk);
 
     assert_eq!(
-        disk.stamp(header(&again, 6)).await.unwrap(),
+        disk.retain_for_upload(header(&again, 6)).await.unwrap(),
         None,
         "trash can't be promised"
     );
@@ -474,7 +482,10 @@ async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> Confirmed {
             .collect(),
         Some((5, 0)),
     );
-    let claimed = matches!(store.stamp(header(&bytes(4), 9)).await, Ok(Some(_)));
+    let claimed = matches!(
+        store.retain_for_upload(header(&bytes(4), 9)).await,
+        Ok(Some(_))
+    );
 
     // Piece 4 survives deletion because another upload stamped it. Piece 5 is put again afterwards.
     let deleted = [0u8, 1, 4, 5, 8, 9, 10];
@@ -543,7 +554,7 @@ async fn disk_above_warning_level_is_compacted_once() {
     assert!(before.len() >= 10, "{before:?}");
     let (_open, stop) = mpsc::channel();
     let mut compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
-    assert!(compactor.sweep(&stop).is_continue());
+    assert!(compactor.compact_eligible_segments(&stop).is_continue());
     assert_eq!(
         store.journal.segments(),
         before,
@@ -551,12 +562,12 @@ async fn disk_above_warning_level_is_compacted_once() {
     );
 
     compactor.usable_bytes = 8 * SEGMENT;
-    assert!(compactor.sweep(&stop).is_continue());
+    assert!(compactor.compact_eligible_segments(&stop).is_continue());
     let after = store.journal.segments();
     assert!(after.len() <= 8, "{after:?}");
     assert_eq!(inventory(&store).len(), 20);
 
-    assert!(compactor.sweep(&stop).is_continue());
+    assert!(compactor.compact_eligible_segments(&stop).is_continue());
     assert_eq!(
         store.journal.segments(),
         after,
@@ -863,10 +874,10 @@ async fn rebuild_prefers_moved_shard_to_older_slot() {
     assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Good);
     assert_eq!(store.read(&located, 0, 451).unwrap(), second);
 
-    assert!(store.stamp(new).await.unwrap().is_some());
+    assert!(store.retain_for_upload(new).await.unwrap().is_some());
     assert!(
         store
-            .stamp(PieceHeader {
+            .retain_for_upload(PieceHeader {
                 shard: old.shard,
                 ..new
             })

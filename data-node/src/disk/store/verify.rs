@@ -57,7 +57,7 @@ impl DiskStore {
     }
 
     /// Verifies a piece after evicting it from the page cache, so that it is read from the device. Blocking.
-    pub(crate) fn verify_cold(&self, key: &PoolChunk) -> Result<Verification, RpcError> {
+    pub(crate) fn verify_uncached(&self, key: &PoolChunk) -> Result<Verification, RpcError> {
         self.forget_cached(key)?;
         self.verify(key)
     }

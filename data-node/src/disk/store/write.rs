@@ -12,7 +12,7 @@ use wmall_proto::{ErrorCode, RpcError};
 use wmall_traces::Frame;
 
 use super::{DiskStore, Verification};
-use crate::disk::error::{append_failed, fenced, full, stalled};
+use crate::disk::error::{append_failed, disk_failed_error, disk_full_error, disk_stalled_error};
 use crate::disk::index_writer::IndexOp;
 use crate::disk::piece::{KIND_PIECE, KIND_STAMP, PieceHeader};
 use crate::disk::sign::{PendingReceipt, ShardSignature};
@@ -32,7 +32,7 @@ impl NewPiece {
     }
 }
 
-fn stopping() -> RpcError {
+fn shutting_down_error() -> RpcError {
     RpcError::new(ErrorCode::ShuttingDown, "the data node is stopping")
 }
 
@@ -40,20 +40,20 @@ impl DiskStore {
     /// Fails if the disk cannot accept writes because it has failed, is stalled or is full.
     pub(crate) fn check_writable(&self) -> Result<(), RpcError> {
         if let Some(why) = self.journal.fenced() {
-            return Err(fenced(&self.name, &why));
+            return Err(disk_failed_error(&self.name, &why));
         }
         if self.stats.failed() {
-            return Err(fenced(&self.name, "its index failed"));
+            return Err(disk_failed_error(&self.name, "its index failed"));
         }
 
         // Fail fast: a put that waits for a hung disk ties up shared memory until its deadline.
         let under_way = self.journal.write_under_way();
         if under_way >= Duration::from_millis(SLOW_DISK_MS) {
-            return Err(stalled(&self.name, under_way));
+            return Err(disk_stalled_error(&self.name, under_way));
         }
 
         if self.stats.full() {
-            Err(full(&self.name))
+            Err(disk_full_error(&self.name))
         } else {
             Ok(())
         }
@@ -74,7 +74,7 @@ impl DiskStore {
             cold,
         };
         let mut results = self.put_many(vec![piece], ShardSignature::Single).await;
-        results.pop().unwrap_or_else(|| Err(stopping()))
+        results.pop().unwrap_or_else(|| Err(shutting_down_error()))
     }
 
     /// Like [`Self::put`] for each piece, with one journal append for all of them.
@@ -136,7 +136,7 @@ impl DiskStore {
 
     /// Durably retains an already stored piece for another upload, and returns a receipt. Returns `None` if
     /// the piece is gone, is corrupt or does not match `header`.
-    pub(crate) async fn stamp(
+    pub(crate) async fn retain_for_upload(
         self: &Arc<Self>,
         header: PieceHeader,
     ) -> Result<Option<SignedReceipt>, RpcError> {
@@ -210,7 +210,11 @@ impl DiskStore {
 
         let mut results = Vec::with_capacity(receivers.len());
         for receiver in receivers {
-            results.push(receiver.await.unwrap_or_else(|_| Err(stopping())));
+            results.push(
+                receiver
+                    .await
+                    .unwrap_or_else(|_| Err(shutting_down_error())),
+            );
         }
         results
     }

@@ -218,7 +218,10 @@ fn pieces_on_a_restarting_node_are_not_lost() {
 #[test]
 fn growth_override_keeps_other_pools_growing() {
     let (mut inventory, snapshot) = cluster();
-    inventory.trend.get_or_insert_default().raise(3000.0);
+    inventory
+        .trend
+        .get_or_insert_default()
+        .add_daily_growth(3000.0);
     let mut cold = inventory.pools[0].clone();
     cold.pool.name = "cold".parse().unwrap();
     cold.bytes = 0;

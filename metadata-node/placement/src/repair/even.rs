@@ -7,7 +7,7 @@ use wmall_proto::PoolId;
 
 use super::{PlannedMove, Planner, Reason, without_slot};
 use crate::budget::BudgetShare;
-use crate::loads::Loads;
+use crate::loads::DiskLoads;
 use crate::snapshot::DiskFact;
 use crate::zone_rule::{Candidate, ZoneRule};
 
@@ -22,18 +22,18 @@ impl Planner<'_> {
             return;
         }
 
-        let has_direct_move = self.even_out(moves, Loads::is_direct);
+        let has_direct_move = self.plan_balancing_moves(moves, DiskLoads::move_improves_both_disks);
         if moves.is_empty() && !has_direct_move {
-            self.even_out(moves, Loads::evens_out);
+            self.plan_balancing_moves(moves, DiskLoads::move_improves_balance);
         }
     }
 
     /// Plans at most one move per placement group, between pairs of disks that the predicate
     /// accepts. Returns whether any eligible move exists, including moves that must wait.
-    fn even_out(
+    fn plan_balancing_moves(
         &mut self,
         moves: &mut Vec<PlannedMove>,
-        is_improvement: fn(&Loads, PoolId, &DiskFact, &DiskFact) -> bool,
+        is_improvement: fn(&DiskLoads, PoolId, &DiskFact, &DiskFact) -> bool,
     ) -> bool {
         let snapshot = self.snapshot;
         let mut has_eligible_move = false;
@@ -77,7 +77,9 @@ impl Planner<'_> {
 
                 let others = without_slot(&candidates, slot);
                 let fits = |to: &&DiskFact| {
-                    self.loads.free(to.candidate.disk, Reason::Balance) >= group.slot_bytes
+                    self.loads
+                        .free_bytes_for(to.candidate.disk, Reason::Balance)
+                        >= group.slot_bytes
                         && rule.allows(&others, &to.candidate)
                 };
                 let fitting: Vec<&DiskFact> = destinations.iter().copied().filter(fits).collect();
@@ -93,12 +95,12 @@ impl Planner<'_> {
                     self.has_inbound_budget(to, group.slot_bytes, BudgetShare::Half)
                 };
                 let best = fitting.iter().filter(has_budget);
-                let best = best.min_by(|a, b| self.loads.compare(group.key, a, b))?;
+                let best = best.min_by(|a, b| self.loads.compare_load(group.key, a, b))?;
                 Some((slot, best.candidate.disk))
             });
 
             if let Some((slot, to)) = better {
-                moves.push(self.charge_move(group, slot, to, Reason::Balance));
+                moves.push(self.record_planned_move(group, slot, to, Reason::Balance));
                 accepted.clear();
             }
         }

@@ -9,11 +9,11 @@ use wmall_dashboard::{capacity_page, plan_page};
 use wmall_insight::scenario::Scenario;
 use wmall_proto::insight::InsightQuery;
 
-use super::{ErrorPage, Page, Shared, Visitor, display_name};
+use super::{DashboardState, ErrorPage, Page, Visitor, display_name};
 
 const PLAN_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) async fn usage(State(dashboard): Shared, visitor: Visitor) -> Page {
+pub(super) async fn usage(State(dashboard): DashboardState, visitor: Visitor) -> Page {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
     Ok(Html(capacity_page(
@@ -24,7 +24,7 @@ pub(super) async fn usage(State(dashboard): Shared, visitor: Visitor) -> Page {
 }
 
 pub(super) async fn plan(
-    State(dashboard): Shared,
+    State(dashboard): DashboardState,
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Result<(StatusCode, Html<String>), ErrorPage> {

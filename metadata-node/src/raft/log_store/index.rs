@@ -8,14 +8,16 @@ use bytes::Bytes;
 use openraft::{LogId, Vote};
 use wmall_journal::{Found, OpenError, Position};
 
-use crate::raft::wire::{BLANK, MEMBERSHIP, NORMAL, decode_log_id};
+use crate::raft::wire::{
+    BLANK_ENTRY_KIND, MEMBERSHIP_ENTRY_KIND, NORMAL_ENTRY_KIND, decode_log_id,
+};
 
 // Journal record kinds other than log entries, whose kinds are in `wire.rs`.
-pub(super) const VOTE: u8 = 16;
+pub(super) const VOTE_RECORD_KIND: u8 = 16;
 
-pub(super) const TRUNCATE: u8 = 17;
+pub(super) const TRUNCATE_RECORD_KIND: u8 = 17;
 
-pub(super) const PURGE: u8 = 18;
+pub(super) const PURGE_RECORD_KIND: u8 = 18;
 
 /// Size in bytes of the cache of recent entries, which serves replication and applying.
 const CACHE_BYTES: usize = 8 << 20;
@@ -59,7 +61,7 @@ pub(super) struct LogIndex {
 }
 
 impl LogIndex {
-    pub(super) fn last(&self) -> Option<u64> {
+    pub(super) fn last_index(&self) -> Option<u64> {
         let purged = self.purged.map(|id| id.index);
         self.entries
             .last_key_value()
@@ -74,7 +76,7 @@ impl LogIndex {
         payload: Option<Vec<u8>>,
     ) -> Result<(), String> {
         match found.kind {
-            BLANK | NORMAL | MEMBERSHIP => {
+            BLANK_ENTRY_KIND | NORMAL_ENTRY_KIND | MEMBERSHIP_ENTRY_KIND => {
                 let head: &[u8; 24] = found
                     .meta
                     .try_into()
@@ -94,18 +96,18 @@ impl LogIndex {
                 self.entries.insert(log_id.index, located);
                 self.evicted_below = log_id.index + 1;
             }
-            VOTE => {
+            VOTE_RECORD_KIND => {
                 let bytes = payload.ok_or("vote record without a payload")?;
                 self.vote = Some(serde_json::from_slice(&bytes).map_err(|e| e.to_string())?);
             }
-            TRUNCATE | PURGE => {
+            TRUNCATE_RECORD_KIND | PURGE_RECORD_KIND => {
                 let head: &[u8; 24] = found
                     .meta
                     .try_into()
                     .map_err(|_| "truncate or purge record without a valid log id")?;
                 let log_id = decode_log_id(head);
 
-                if found.kind == TRUNCATE {
+                if found.kind == TRUNCATE_RECORD_KIND {
                     self.entries.split_off(&log_id.index);
                 } else {
                     self.entries = self.entries.split_off(&(log_id.index + 1));
@@ -119,7 +121,7 @@ impl LogIndex {
 
     /// Evicts the oldest payloads until the cache is within its limit. Entries that are not on disk yet are
     /// never evicted.
-    pub(super) fn evict(&mut self) {
+    pub(super) fn evict_cached_payloads(&mut self) {
         while self.cached_bytes > CACHE_BYTES {
             let Some((&at, located)) = self.entries.range_mut(self.evicted_below..).next() else {
                 return;

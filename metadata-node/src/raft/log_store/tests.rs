@@ -7,18 +7,24 @@ use wmall_journal::sim::{Crash, Fault, SimDisk};
 use wmall_state::State;
 
 use super::*;
-use crate::raft::{Machine, SnapshotFolder};
+use crate::raft::{SnapshotFolder, StateMachineAdapter};
 
 struct Builder;
 
-impl StoreBuilder<TypeConfig, LogStore, Machine, tempfile::TempDir> for Builder {
-    async fn build(&self) -> Result<(tempfile::TempDir, LogStore, Machine), StorageError<u64>> {
+impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter, tempfile::TempDir> for Builder {
+    async fn build(
+        &self,
+    ) -> Result<(tempfile::TempDir, LogStore, StateMachineAdapter), StorageError<u64>> {
         let folder = tempfile::tempdir().unwrap();
         let log = LogStore::open(&folder.path().join("raft"), [1; 16], 1, "test").unwrap();
         let store = crate::view::create_empty(&folder.path().join("view")).unwrap();
         let state = Arc::new(State::open(store).unwrap());
         let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), [1; 16]).unwrap();
-        Ok((folder, log, Machine::new(state, Arc::new(snapshots))))
+        Ok((
+            folder,
+            log,
+            StateMachineAdapter::new(state, Arc::new(snapshots)),
+        ))
     }
 }
 
@@ -289,7 +295,7 @@ async fn read_contents(log: &mut LogStore) -> LogContents {
     LogContents {
         vote: log.read_vote().await.unwrap(),
         entries,
-        purged: log.purged(),
+        purged: log.last_purged_log_id(),
     }
 }
 
@@ -428,7 +434,7 @@ async fn non_consecutive_append_is_rejected() {
     let (_published, seen) = watch::channel(Some(0));
     let mut log = LogStore::open(folder.path(), [1; 16], 1, "test")
         .unwrap()
-        .purge_behind(seen);
+        .require_snapshot_before_purge(seen);
     append(&mut log, (5..=6).map(|i| entry(1, i, 10)).collect()).await;
 
     use openraft::storage::RaftLogStorageExt;
@@ -439,7 +445,10 @@ async fn non_consecutive_append_is_rejected() {
 
     append(&mut log, vec![entry(1, 7, 10)]).await;
     assert_eq!(
-        (log.last(), log.try_get_log_entries(..).await.unwrap().len()),
+        (
+            log.last_index(),
+            log.try_get_log_entries(..).await.unwrap().len()
+        ),
         (7, 3)
     );
 }
@@ -451,7 +460,7 @@ async fn purge_waits_for_durable_snapshot() {
     let folder = tempfile::tempdir().unwrap();
     let (published, seen) = watch::channel(Some(0));
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
-    let mut log = open().purge_behind(seen);
+    let mut log = open().require_snapshot_before_purge(seen);
     append(&mut log, (1..=9).map(|i| entry(1, i, 10)).collect()).await;
 
     let mut purging = log.clone();
@@ -460,16 +469,16 @@ async fn purge_waits_for_durable_snapshot() {
     for _ in 0..100 {
         tokio::task::yield_now().await;
     }
-    assert!(!purge.is_finished() && log.purged().is_none());
+    assert!(!purge.is_finished() && log.last_purged_log_id().is_none());
     assert_eq!(
-        open_copy(folder.path()).purged(),
+        open_copy(folder.path()).last_purged_log_id(),
         None,
         "a kill here leaves all of the log"
     );
 
     published.send_replace(Some(8));
     assert!(purge.await.unwrap());
-    assert_eq!(log.purged(), Some(entry(1, 8, 0).log_id));
+    assert_eq!(log.last_purged_log_id(), Some(entry(1, 8, 0).log_id));
 
     // If the state machine has failed, the purge fails instead of hanging.
     let mut purging = log.clone();

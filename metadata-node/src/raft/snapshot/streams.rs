@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read, Write};
 
-const SYNC_BYTES: usize = 32 << 20;
+const BYTES_BETWEEN_SYNCS: usize = 32 << 20;
 
 /// A reader or writer that hashes all bytes that pass through it.
 pub(super) struct HashingStream<T> {
@@ -45,7 +45,7 @@ impl SyncingFile {
 
 impl Write for SyncingFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.unsynced >= SYNC_BYTES {
+        if self.unsynced >= BYTES_BETWEEN_SYNCS {
             self.flush()?;
         }
         self.file

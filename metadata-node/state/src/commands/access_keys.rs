@@ -6,7 +6,7 @@ use wmall_proto::identity::{MAX_SCOPES, Scope, User};
 use wmall_proto::rpc::Response;
 use wmall_proto::{ErrorCode, NodeName, RpcError};
 
-use crate::context::{Context, Outcome, Refusal, exists};
+use crate::context::{CommandError, Context, Outcome, already_exists_error};
 use crate::txn::decode;
 use crate::{State, keys};
 
@@ -22,11 +22,11 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
 
-        let has_scopes = self.txn.get::<User>(&keys::user(&key.user))?.is_some();
+        let has_scopes = self.txn.get::<User>(&keys::user_key(&key.user))?.is_some();
         if !has_scopes
             && self
                 .txn
-                .first_under(&keys::rights_of(&key.user), 1)?
+                .keys_with_prefix(&keys::user_rights_prefix(&key.user), 1)?
                 .is_empty()
         {
             let hint = format!(
@@ -40,15 +40,15 @@ impl Context<'_> {
 
         if self
             .txn
-            .get::<StoredKey>(&keys::access_key(&key.id))?
+            .get::<StoredKey>(&keys::access_key_record_key(&key.id))?
             .is_some()
         {
-            return Err(exists(format!("access key {}", key.id)).into());
+            return Err(already_exists_error(format!("access key {}", key.id)).into());
         }
 
         if self
             .txn
-            .first_under(&keys::access_keys_of(&key.user), MAX_KEYS_PER_USER)?
+            .keys_with_prefix(&keys::user_access_keys_prefix(&key.user), MAX_KEYS_PER_USER)?
             .len()
             == MAX_KEYS_PER_USER
         {
@@ -63,11 +63,12 @@ impl Context<'_> {
 
         if !has_scopes {
             // Record the user as a client, so that it can be revoked by name.
-            self.record_holder(wmall_proto::Role::Client, &key.user)?;
+            self.record_known_principal(wmall_proto::Role::Client, &key.user)?;
         }
         self.txn
-            .put(keys::access_key_of(&key.user, &key.id), &key.id);
-        self.txn.put(keys::access_key(&key.id), &(key, secret));
+            .put(keys::user_access_key_index_key(&key.user, &key.id), &key.id);
+        self.txn
+            .put(keys::access_key_record_key(&key.id), &(key, secret));
         Ok(Response::Done)
     }
 
@@ -75,19 +76,26 @@ impl Context<'_> {
         let missing = || {
             RpcError::not_found(format!("access key {id}")).hint("`wmall key ls` lists the keys")
         };
-        let (key, _): StoredKey = self.txn.get(&keys::access_key(id))?.ok_or_else(missing)?;
+        let (key, _): StoredKey = self
+            .txn
+            .get(&keys::access_key_record_key(id))?
+            .ok_or_else(missing)?;
 
-        self.txn.remove(keys::access_key_of(&key.user, id));
-        self.txn.remove(keys::access_key(id));
-        self.txn.remove(keys::imported_key(id));
+        self.txn
+            .remove(keys::user_access_key_index_key(&key.user, id));
+        self.txn.remove(keys::access_key_record_key(id));
+        self.txn.remove(keys::imported_key_record_key(id));
         Ok(Response::Done)
     }
 
     /// Removes a user's access keys and bucket rights.
-    pub(crate) fn remove_keys_of(&mut self, user: &NodeName) -> Result<(), Refusal> {
+    pub(crate) fn remove_user_keys_and_rights(
+        &mut self,
+        user: &NodeName,
+    ) -> Result<(), CommandError> {
         for entry in self
             .txn
-            .first_under(&keys::access_keys_of(user), MAX_KEYS_PER_USER)?
+            .keys_with_prefix(&keys::user_access_keys_prefix(user), MAX_KEYS_PER_USER)?
         {
             if let Some(id) = self.txn.get(&entry)? {
                 self.remove_key(&id)?;
@@ -101,7 +109,7 @@ impl Context<'_> {
 impl State {
     /// Returns what a key grants at `now_ms`, or `None` if it is unknown, expired or on hold.
     pub fn key_grant(&self, id: &KeyId, now_ms: u64) -> Result<Option<KeyGrant>, StoreError> {
-        let Some(stored) = self.store.get(&keys::access_key(id))? else {
+        let Some(stored) = self.store.get(&keys::access_key_record_key(id))? else {
             return Ok(None);
         };
         let (key, secret): StoredKey = decode(&stored)?;
@@ -120,7 +128,7 @@ impl State {
     pub fn key_limits(&self, id: &KeyId) -> Result<Vec<Scope>, StoreError> {
         let stored = self
             .store
-            .get(&keys::access_key(id))?
+            .get(&keys::access_key_record_key(id))?
             .as_deref()
             .map(decode::<StoredKey>)
             .transpose()?;
@@ -130,7 +138,7 @@ impl State {
     /// Returns the id and the secret of a key, if it was imported.
     pub fn imported_key(&self, id: &KeyId) -> Result<Option<ImportedKey>, StoreError> {
         self.store
-            .get(&keys::imported_key(id))?
+            .get(&keys::imported_key_record_key(id))?
             .as_deref()
             .map(decode)
             .transpose()

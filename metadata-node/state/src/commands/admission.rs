@@ -15,10 +15,10 @@ use wmall_proto::{ErrorCode, NodeName, RpcError, ZoneName};
 use crate::State;
 
 /// A disk may have up to this multiple of the typical disk weight without approval.
-const DISK_FACTOR: u64 = 2;
+const MAX_DISK_WEIGHT_MULTIPLE: u64 = 2;
 /// A node may have up to this multiple of the typical node weight without approval. Nodes differ in their
 /// number of disks.
-const NODE_FACTOR: u64 = 3;
+const MAX_NODE_WEIGHT_MULTIPLE: u64 = 3;
 /// Typical disk weight when no other node has any weight. Equals the configuration's default.
 const DEFAULT_DISK_WEIGHT: u64 = 100;
 /// When the typical weight of the data nodes is computed, the `1 / OUTLIER_DIVISOR` of them with
@@ -48,11 +48,11 @@ impl TypicalWeights {
             *sum += u64::from(disk.weight);
         }
 
-        let disk = largest_typical(others.values().map(|(largest, _)| *largest))
+        let disk = max_without_outliers(others.values().map(|(largest, _)| *largest))
             .unwrap_or(DEFAULT_DISK_WEIGHT);
         Self {
             disk,
-            node: largest_typical(others.values().map(|(_, sum)| *sum)),
+            node: max_without_outliers(others.values().map(|(_, sum)| *sum)),
         }
     }
 
@@ -60,16 +60,17 @@ impl TypicalWeights {
     ///
     /// `other_disks_weight` is the total weight of the node's other disks. `present` is the disk's current weight, if
     /// it is already registered.
-    pub(crate) fn admit(
+    pub(crate) fn grant_weight(
         &self,
         requested: u32,
         other_disks_weight: u64,
         present: Option<u32>,
     ) -> (u32, bool) {
         let node_headroom = self.node.map_or(u64::MAX, |node| {
-            (node * NODE_FACTOR).saturating_sub(other_disks_weight)
+            (node * MAX_NODE_WEIGHT_MULTIPLE).saturating_sub(other_disks_weight)
         });
-        let within = u64::from(requested) <= (self.disk * DISK_FACTOR).min(node_headroom);
+        let within =
+            u64::from(requested) <= (self.disk * MAX_DISK_WEIGHT_MULTIPLE).min(node_headroom);
 
         match present {
             // A lower weight moves no data to this disk, so it needs no operator's approval.
@@ -86,7 +87,7 @@ impl TypicalWeights {
 }
 
 /// Returns the largest value after discarding the top outliers, or `None` if there are no values.
-fn largest_typical(values: impl Iterator<Item = u64>) -> Option<u64> {
+fn max_without_outliers(values: impl Iterator<Item = u64>) -> Option<u64> {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable();
     let outliers = values.len() / OUTLIER_DIVISOR;
@@ -96,7 +97,11 @@ fn largest_typical(values: impl Iterator<Item = u64>) -> Option<u64> {
 /// Returns whether `zone` is new, and adding it would lower the number of slots of a replica set
 /// that one zone may hold. As the only node in the new zone, `node` would then receive a slot of
 /// every placement group.
-pub(crate) fn zone_changes_rows(node: &NodeName, zone: &ZoneName, topology: &Topology) -> bool {
+pub(crate) fn new_zone_changes_slot_limit(
+    node: &NodeName,
+    zone: &ZoneName,
+    topology: &Topology,
+) -> bool {
     let of_others = topology
         .disks
         .values()
@@ -188,17 +193,20 @@ mod tests {
 
     #[test]
     fn typical_weight_ignores_the_largest_quarter() {
-        assert_eq!(largest_typical([].into_iter()), None);
-        assert_eq!(largest_typical([7].into_iter()), Some(7));
+        assert_eq!(max_without_outliers([].into_iter()), None);
+        assert_eq!(max_without_outliers([7].into_iter()), Some(7));
         assert_eq!(
-            largest_typical([100, 900, 100].into_iter()),
+            max_without_outliers([100, 900, 100].into_iter()),
             Some(900),
             "one of three is no exception"
         );
-        assert_eq!(largest_typical([100, 900, 100, 100].into_iter()), Some(100));
+        assert_eq!(
+            max_without_outliers([100, 900, 100, 100].into_iter()),
+            Some(100)
+        );
         // Two outliers cannot raise the limit for each other.
         assert_eq!(
-            largest_typical([100, 100, 100, 100, 100, 100, 200, 400].into_iter()),
+            max_without_outliers([100, 100, 100, 100, 100, 100, 200, 400].into_iter()),
             Some(100)
         );
     }
@@ -209,30 +217,30 @@ mod tests {
             disk: 100,
             node: Some(200),
         };
-        assert_eq!(usual.admit(200, 0, None), (200, false));
+        assert_eq!(usual.grant_weight(200, 0, None), (200, false));
         assert_eq!(
-            usual.admit(201, 0, None),
+            usual.grant_weight(201, 0, None),
             (100, true),
             "it begins with the usual"
         );
         assert_eq!(
-            usual.admit(1_000_000, 550, None),
+            usual.grant_weight(1_000_000, 550, None),
             (50, true),
             "as far as the node's share goes"
         );
         assert_eq!(
-            usual.admit(100, 600, None),
+            usual.grant_weight(100, 600, None),
             (0, true),
             "and that is used up"
         );
         assert_eq!(
-            usual.admit(1_000_000, 0, Some(100)),
+            usual.grant_weight(1_000_000, 0, Some(100)),
             (100, true),
             "a known one keeps what it has"
         );
-        assert_eq!(usual.admit(150, 0, Some(100)), (150, false));
+        assert_eq!(usual.grant_weight(150, 0, Some(100)), (150, false));
         assert_eq!(
-            usual.admit(500, 9000, Some(900)),
+            usual.grant_weight(500, 9000, Some(900)),
             (500, false),
             "an operator gave it more"
         );
@@ -241,7 +249,7 @@ mod tests {
             disk: DEFAULT_DISK_WEIGHT,
             node: None,
         };
-        assert_eq!(first.admit(100, 6300, None), (100, false));
-        assert_eq!(first.admit(1_000_000, 0, None), (100, true));
+        assert_eq!(first.grant_weight(100, 6300, None), (100, false));
+        assert_eq!(first.grant_weight(1_000_000, 0, None), (100, true));
     }
 }

@@ -6,11 +6,11 @@ use wmall_proto::rpc::Response;
 use wmall_proto::{BucketName, ErrorCode, PoolId, PoolName, RpcError};
 
 use crate::command::Due;
-use crate::context::{Context, Outcome, Refusal, exists};
+use crate::context::{CommandError, Context, Outcome, already_exists_error};
 use crate::keys;
 
 /// Maximum number of noncurrent versions deleted per step of a bucket removal. Each may release a whole file.
-const VERSIONS_PER_STEP: usize = 256;
+const VERSIONS_PER_REMOVAL_STEP: usize = 256;
 /// Upper bound on how long clients cache a bucket's pool, in milliseconds.
 const POOL_CACHE_MS: u64 = 60_000;
 
@@ -41,7 +41,7 @@ impl Context<'_> {
             removing: false,
         };
 
-        let key = keys::bucket(&bucket.name);
+        let key = keys::bucket_key(&bucket.name);
         match self.txn.get::<Bucket>(&key)? {
             Some(existing) if existing.removing => {
                 let name = &bucket.name;
@@ -53,7 +53,9 @@ impl Context<'_> {
                     .hint("try again")
                     .into());
             }
-            Some(_) => return Err(exists(format!("a bucket named {}", bucket.name)).into()),
+            Some(_) => {
+                return Err(already_exists_error(format!("a bucket named {}", bucket.name)).into());
+            }
             None => {}
         }
 
@@ -61,7 +63,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    pub(crate) fn bucket(&self, name: &BucketName) -> Result<Bucket, Refusal> {
+    pub(crate) fn bucket(&self, name: &BucketName) -> Result<Bucket, CommandError> {
         let missing = || {
             RpcError::new(
                 ErrorCode::NotFound,
@@ -69,12 +71,16 @@ impl Context<'_> {
             )
             .hint(format!("create it with `wmall bucket create {name}`"))
         };
-        let bucket: Option<Bucket> = self.txn.get(&keys::bucket(name))?;
+        let bucket: Option<Bucket> = self.txn.get(&keys::bucket_key(name))?;
         Ok(bucket.filter(|b| !b.removing).ok_or_else(missing)?)
     }
 
     /// Returns the bucket, or an error if it does not belong to `pool`.
-    pub(crate) fn bucket_in(&self, name: &BucketName, pool: PoolId) -> Result<Bucket, Refusal> {
+    pub(crate) fn require_bucket_in_pool(
+        &self,
+        name: &BucketName,
+        pool: PoolId,
+    ) -> Result<Bucket, CommandError> {
         let bucket = self.bucket(name)?;
 
         // An upload that began before the bucket moved can still commit.
@@ -84,7 +90,7 @@ impl Context<'_> {
         if bucket.pool == pool
             || self
                 .txn
-                .get(&keys::previous_pool(name))?
+                .get(&keys::previous_pool_key(name))?
                 .is_some_and(is_previous)
         {
             return Ok(bucket);
@@ -111,7 +117,7 @@ impl Context<'_> {
         rules.undelete_ms = change.undelete_ms.unwrap_or(rules.undelete_ms);
         rules.max_objects = change.max_objects.unwrap_or(rules.max_objects);
         rules.max_bytes = change.max_bytes.unwrap_or(rules.max_bytes);
-        self.txn.put(keys::bucket(name), &bucket);
+        self.txn.put(keys::bucket_key(name), &bucket);
         Ok(Response::Done)
     }
 
@@ -119,7 +125,7 @@ impl Context<'_> {
         self.bucket(name)?;
         if public
             && self
-                .sharing(name)?
+                .sharing_settings(name)?
                 .block
                 .is_some_and(|block| block.rejects_public)
         {
@@ -127,9 +133,9 @@ impl Context<'_> {
         }
 
         if public {
-            self.txn.put(keys::public(name), &())
+            self.txn.put(keys::public_bucket_key(name), &())
         } else {
-            self.txn.remove(keys::public(name))
+            self.txn.remove(keys::public_bucket_key(name))
         }
         Ok(Response::Done)
     }
@@ -143,7 +149,7 @@ impl Context<'_> {
         keyring: &[u8],
     ) -> Outcome {
         let bucket = self.bucket(name)?;
-        let current = self.txn.get::<Vec<u8>>(&keys::keyring(name))?;
+        let current = self.txn.get::<Vec<u8>>(&keys::keyring_key(name))?;
         if current.map(|bytes| blake3::hash(&bytes).into()) != replaces {
             let reason = format!("the keyring of bucket {name} has changed meanwhile");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
@@ -158,7 +164,7 @@ impl Context<'_> {
                 .into());
         }
 
-        self.txn.put(keys::keyring(name), &keyring.to_vec());
+        self.txn.put(keys::keyring_key(name), &keyring.to_vec());
         Ok(Response::Done)
     }
 
@@ -195,50 +201,58 @@ impl Context<'_> {
                 .into());
         }
 
-        self.txn.remove(keys::public(name));
+        self.txn.remove(keys::public_bucket_key(name));
         self.remove_settings(name)?;
-        self.end_upkeep(name)?;
-        self.txn.remove(keys::keyring(name));
+        self.stop_rules_mirrors_and_moves(name)?;
+        self.txn.remove(keys::keyring_key(name));
 
-        self.txn
-            .put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
         self.txn.put(
-            keys::bucket(name),
+            keys::expiry_queue_key(self.now_ms, &Due::Bucket(name.clone())),
+            &(),
+        );
+        self.txn.put(
+            keys::bucket_key(name),
             &Bucket {
                 removing: true,
                 ..bucket
             },
         );
 
-        self.drop_bucket(self.now_ms, name)?;
+        self.continue_bucket_removal(self.now_ms, name)?;
         Ok(Response::Done)
     }
 
     /// Runs one step of a bucket removal: deletes a batch of noncurrent versions, and the bucket once none
     /// are left.
-    pub(crate) fn drop_bucket(&mut self, at_ms: u64, name: &BucketName) -> Result<(), Refusal> {
+    pub(crate) fn continue_bucket_removal(
+        &mut self,
+        at_ms: u64,
+        name: &BucketName,
+    ) -> Result<(), CommandError> {
         let versions = self
             .txn
-            .first_under(&keys::trash_of(name), VERSIONS_PER_STEP)?;
+            .keys_with_prefix(&keys::bucket_trash_prefix(name), VERSIONS_PER_REMOVAL_STEP)?;
         for (bucket, name, version) in versions.iter().filter_map(|key| keys::parse_trash(key)) {
             self.drop_version(&bucket, &name, version)?;
         }
 
-        let markers = self
-            .txn
-            .first_under(&keys::histories(name), VERSIONS_PER_STEP)?;
+        let markers = self.txn.keys_with_prefix(
+            &keys::bucket_histories_prefix(name),
+            VERSIONS_PER_REMOVAL_STEP,
+        )?;
         for key in &markers {
             if let Some(((_, object, _), entry)) = keys::parse_trash(key).zip(self.txn.get(key)?) {
                 self.set_entry_listed(name, &object, entry, false)?;
-                self.txn.remove(keys::null_entry(name, &object));
+                self.txn
+                    .remove(keys::null_version_number_key(name, &object));
             }
         }
 
-        if versions.len().max(markers.len()) < VERSIONS_PER_STEP {
-            self.txn.remove(keys::versioning(name));
-            self.txn.remove(keys::bucket(name));
+        if versions.len().max(markers.len()) < VERSIONS_PER_REMOVAL_STEP {
+            self.txn.remove(keys::versioning_key(name));
+            self.txn.remove(keys::bucket_key(name));
             self.txn
-                .remove(keys::due(at_ms, &Due::Bucket(name.clone())));
+                .remove(keys::expiry_queue_key(at_ms, &Due::Bucket(name.clone())));
         }
         Ok(())
     }

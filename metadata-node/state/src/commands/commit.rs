@@ -13,7 +13,7 @@ use wmall_proto::versions::{ObjectLock, Properties, VersionId, VersionRef};
 use wmall_proto::{BucketName, ChunkId, DiskId, ErrorCode, ObjectName, PoolId, RpcError, UploadId};
 
 use crate::command::{FileCommit, PromisedChunk};
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::derived::NO_EPOCH;
 use crate::keys;
 use crate::lists::StoredFile;
@@ -62,19 +62,25 @@ impl Context<'_> {
         chunks: Vec<PromisedChunk>,
         annotation: Option<(Purpose, Attributes)>,
     ) -> Outcome {
-        self.check_fence(&file.upload)?;
+        self.check_upload_fence(&file.upload)?;
 
         // A move must not bring back a file that was deleted meanwhile.
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
         let pools_before = if is_move {
-            self.file(&file.id)?.0.record.pools
+            self.file_record_and_key(&file.id)?.0.record.pools
         } else {
             Vec::new()
         };
 
         let is_repair = matches!(annotation, Some((Purpose::Repair, _)));
         if is_repair {
-            if !self.file(&file.id)?.0.record.pools.contains(&file.pool) {
+            if !self
+                .file_record_and_key(&file.id)?
+                .0
+                .record
+                .pools
+                .contains(&file.pool)
+            {
                 return Err(RpcError::not_found(format!("file {} in that pool", file.id)).into());
             }
             // A repair changes no name; the name was needed only to authorise the caller.
@@ -99,21 +105,24 @@ impl Context<'_> {
         let rest: Vec<ChunkId> = chunks.iter().map(|chunk| chunk.id).collect();
         let shared = match annotation {
             Some((Purpose::Part(..), _)) => 0,
-            _ => self.shared_with_replaced(&file, &lists, &rest)?,
+            _ => self.bytes_shared_with_replaced_object(&file, &lists, &rest)?,
         };
         if let Some(place) = &file.object {
-            let bucket = self.bucket_in(&place.0, file.pool)?;
+            let bucket = self.require_bucket_in_pool(&place.0, file.pool)?;
             let is_charged =
                 |part: &&StagedPart| part.bucket.as_ref().is_some_and(|b| b.1 == bucket.made_at);
             let staged: u64 = parts.iter().filter(is_charged).map(StagedPart::bytes).sum();
-            self.check_naming(place, &file, annotation.as_ref(), staged + shared)?;
+            self.check_can_store_under_name(place, &file, annotation.as_ref(), staged + shared)?;
         }
 
         for (number, part) in parts.iter().enumerate() {
-            self.txn
-                .remove(keys::upload_part(&file.upload, file.pool, number as u32));
-            self.forget_part(&file.upload, file.pool, number as u32)?;
-            self.unstage(part)?;
+            self.txn.remove(keys::upload_part_key(
+                &file.upload,
+                file.pool,
+                number as u32,
+            ));
+            self.release_owner_charge(&file.upload, file.pool, number as u32)?;
+            self.release_part_quota(part)?;
         }
 
         let (new_file, tickets) = self.write_file(
@@ -131,7 +140,7 @@ impl Context<'_> {
             if !new_file {
                 self.forget_placement(&file.id, &self.bucket(&place.0)?)?;
             }
-            self.apply_naming(place, &file, annotation, shared)?;
+            self.store_under_name(place, &file, annotation, shared)?;
         }
 
         Ok(Response::Committed(CommitOutcome {
@@ -185,20 +194,22 @@ impl Context<'_> {
     /// Checks that the file may be stored under the bucket and object name `place`, as an object or
     /// as a part of a multipart upload. `staged` is the number of its bytes that already count
     /// towards the bucket's quota.
-    fn check_naming(
+    fn check_can_store_under_name(
         &self,
         place: &(BucketName, ObjectName),
         file: &FileCommit,
         annotation: Option<&(Purpose, Attributes)>,
         mut staged: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         match annotation {
             Some((Purpose::Part(id, number), _)) => {
                 return self.check_part(place, id, *number, file.size - staged);
             }
-            Some((Purpose::Completion(id), _)) => staged += self.open_multipart(place, id)?.bytes,
+            Some((Purpose::Completion(id), _)) => {
+                staged += self.require_unfinished_multipart(place, id)?.bytes
+            }
             Some((Purpose::Copy { origin, .. }, _)) => {
-                if !self.check_origin(&place.0, &place.1, *origin, Some(file.id))? {
+                if !self.check_copy_version_number(&place.0, &place.1, *origin, Some(file.id))? {
                     return self.check_history_quota(&place.0, file.size.saturating_sub(staged));
                 }
             }
@@ -213,13 +224,13 @@ impl Context<'_> {
 
     /// Stores a committed file at `place`: as a multipart part, a mirror's copy or the current
     /// object.
-    fn apply_naming(
+    fn store_under_name(
         &mut self,
         place: &(BucketName, ObjectName),
         file: &FileCommit,
         annotation: Option<(Purpose, Attributes)>,
         shared: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         if let Some((Purpose::Part(id, number), attributes)) = annotation {
             return self.add_part(place, &id, number, file, attributes);
         }
@@ -245,7 +256,7 @@ impl Context<'_> {
             return Ok(());
         };
         self.txn.put(
-            keys::attributes(&keys::object(&place.0, &place.1)),
+            keys::attributes_key(&keys::object_key(&place.0, &place.1)),
             &attributes,
         );
         if let Purpose::Completion(id) = purpose {
@@ -257,7 +268,7 @@ impl Context<'_> {
 
     /// Rejects an upload that started before the upload fence: its receipts are invalid and its pieces may be
     /// gone. Also rejects all uploads between a restore and the start of the new incarnation.
-    pub(crate) fn check_fence(&self, upload: &UploadId) -> Result<(), Refusal> {
+    pub(crate) fn check_upload_fence(&self, upload: &UploadId) -> Result<(), CommandError> {
         if self.derived.counters.feed_epoch == NO_EPOCH {
             let reason = "the metadata nodes are still recovering from a restore";
             return Err(RpcError::new(ErrorCode::Busy, reason)
@@ -285,8 +296,8 @@ impl Context<'_> {
         rest: Vec<ChunkId>,
         checked: Vec<CheckedChunk>,
         pins: bool,
-    ) -> Result<(bool, u32), Refusal> {
-        let key = keys::file(&file.id);
+    ) -> Result<(bool, u32), CommandError> {
+        let key = keys::file_key(&file.id);
         let before: Option<StoredFile> = self.txn.get(&key)?;
         let new_file = before.is_none();
         let new_in_pool = before
@@ -341,12 +352,12 @@ impl Context<'_> {
         parts: &[u64],
         pool: PoolId,
         new_in_pool: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         for &list in parts {
             if new_in_pool {
-                self.txn.remove(keys::list(list));
+                self.txn.remove(keys::chunk_list_key(list));
             } else {
-                self.orphan_list(list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
+                self.discard_chunk_list(list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
             }
         }
         Ok(())
@@ -366,7 +377,7 @@ fn check_manifest(
         _ => (chunks, None),
     };
 
-    let sums = parts.iter().map(StagedPart::sum).collect();
+    let sums = parts.iter().map(StagedPart::manifest_summary).collect();
     let ids = rest.iter().map(|chunk| chunk.id).collect();
     let outline = Outline::verified(file.id, file.size, file.chunk_size, sums, ids)
         .map_err(|e| bad(e.to_string()))?;

@@ -13,7 +13,7 @@ use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 use super::buckets::check_quota;
 use super::names::ObjectDisposition;
 use crate::command::FileCommit;
-use crate::context::{Context, Refusal, exists};
+use crate::context::{CommandError, Context, already_exists_error};
 use crate::history::{HistoryEntry, check_retention, highest_origin};
 use crate::keys;
 
@@ -24,8 +24,8 @@ impl Context<'_> {
         &self,
         bucket: &BucketName,
         name: &ObjectName,
-    ) -> Result<u64, Refusal> {
-        let key = keys::object(bucket, name);
+    ) -> Result<u64, CommandError> {
+        let key = keys::object_key(bucket, name);
         let latest = match self.txn.get::<ObjectRecord>(&key)? {
             Some(current) => {
                 self.txn
@@ -33,7 +33,7 @@ impl Context<'_> {
             }
             None => self
                 .txn
-                .history(bucket, name, 1)?
+                .newest_history_entries(bucket, name, 1)?
                 .pop()
                 .map_or(0, |entry| entry.number),
         };
@@ -43,13 +43,13 @@ impl Context<'_> {
     /// Checks that a mirror's copy may use `origin` as its version number, and returns whether the
     /// copy would become the latest version. No other version of the name may have that number,
     /// except a deleted version of the same `file`.
-    pub(super) fn check_origin(
+    pub(super) fn check_copy_version_number(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
         origin: u64,
         file: Option<FileId>,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, CommandError> {
         if !(1..=highest_origin(self.date_ms())).contains(&origin) {
             let error = RpcError::new(
                 ErrorCode::OutOfBounds,
@@ -73,7 +73,7 @@ impl Context<'_> {
 
         let deleted = self
             .txn
-            .get::<TrashRecord>(&keys::trash(bucket, name, origin))?;
+            .get::<TrashRecord>(&keys::trash_key(bucket, name, origin))?;
         if origin + 1 == least
             || self
                 .txn
@@ -81,7 +81,9 @@ impl Context<'_> {
                 .is_some()
             || deleted.is_some_and(|deleted| Some(deleted.object.file) != file)
         {
-            return Err(exists(format!("version {origin} of {bucket}/{name}")).into());
+            return Err(
+                already_exists_error(format!("version {origin} of {bucket}/{name}")).into(),
+            );
         }
 
         Ok(origin >= least)
@@ -92,7 +94,7 @@ impl Context<'_> {
         &self,
         bucket: &BucketName,
         bytes: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let record = self.bucket(bucket)?;
         let entries = record.objects + record.trash + self.txn.bucket_history(bucket)?.markers;
         check_quota(bucket, "objects", entries + 1, record.rules.max_objects)?;
@@ -106,7 +108,7 @@ impl Context<'_> {
         )?)
     }
 
-    /// Stores a copy that [`Self::check_origin`] has accepted.
+    /// Stores a copy that [`Self::check_copy_version_number`] has accepted.
     pub(super) fn store_copy(
         &mut self,
         place: &(BucketName, ObjectName),
@@ -114,19 +116,19 @@ impl Context<'_> {
         origin: u64,
         attributes: Option<Attributes>,
         shared: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let (bucket, name) = place;
         let key = if self.txn.versioning(bucket)?.is_enabled() {
             self.insert_version(bucket, name, file, origin)?
         } else {
-            let key = keys::object(bucket, name);
+            let key = keys::object_key(bucket, name);
             self.set_name_target(place, file.id, file.size, shared)?;
-            self.txn.put(keys::origin(&key), &origin);
+            self.txn.put(keys::origin_key(&key), &origin);
             key
         };
 
         if let Some(attributes) = attributes {
-            self.txn.put(keys::attributes(&key), &attributes);
+            self.txn.put(keys::attributes_key(&key), &attributes);
         }
         Ok(())
     }
@@ -138,7 +140,7 @@ impl Context<'_> {
         name: &ObjectName,
         file: &FileCommit,
         origin: u64,
-    ) -> Result<Vec<u8>, Refusal> {
+    ) -> Result<Vec<u8>, CommandError> {
         let is_latest = origin >= self.min_origin_for_latest(bucket, name)?;
         if is_latest {
             self.make_noncurrent(bucket, name)?;
@@ -146,7 +148,7 @@ impl Context<'_> {
 
         // Add the new reference first, so that dropping a deleted version of the same file does not
         // release the file.
-        self.change_references(&file.id, 1)?;
+        self.adjust_file_reference_count(&file.id, 1)?;
         self.drop_version(bucket, name, origin)?;
 
         let id = VersionId::Number(origin);
@@ -162,19 +164,25 @@ impl Context<'_> {
         };
         let mut record = self.bucket(bucket)?;
         let key = self.add_version(&mut record, name, id, &kept, ObjectDisposition::Kept)?;
-        self.txn.put(keys::bucket(bucket), &record);
+        self.txn.put(keys::bucket_key(bucket), &record);
         self.label_version(bucket, &key, id)?;
 
         if !is_latest {
             return Ok(key);
         }
         self.promote_newest(bucket, name)?;
-        Ok(keys::object(bucket, name))
+        Ok(keys::object_key(bucket, name))
     }
 
-    fn make_noncurrent(&mut self, bucket: &BucketName, name: &ObjectName) -> Result<(), Refusal> {
-        match self.txn.get(&keys::object(bucket, name))? {
-            Some(current) => self.unlink(bucket, name, current, ObjectDisposition::Kept),
+    fn make_noncurrent(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(), CommandError> {
+        match self.txn.get(&keys::object_key(bucket, name))? {
+            Some(current) => {
+                self.remove_current_object(bucket, name, current, ObjectDisposition::Kept)
+            }
             None => Ok(()),
         }
     }
@@ -185,15 +193,18 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
         origin: u64,
-    ) -> Result<VersionOutcome, Refusal> {
+    ) -> Result<VersionOutcome, CommandError> {
         let record = self.bucket(bucket)?;
         if !self.txn.versioning(bucket)?.is_enabled() {
             let reason = format!("bucket {bucket} does not have versioning enabled");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
         }
-        let is_latest = self.check_origin(bucket, name, origin, None)?;
+        let is_latest = self.check_copy_version_number(bucket, name, origin, None)?;
 
-        match self.txn.get::<ObjectRecord>(&keys::object(bucket, name))? {
+        match self
+            .txn
+            .get::<ObjectRecord>(&keys::object_key(bucket, name))?
+        {
             Some(current) if is_latest => {
                 check_retention(&record, name, &current, self.now_ms)?;
                 self.make_noncurrent(bucket, name)?;

@@ -13,16 +13,21 @@ const MAX_GATEWAYS: usize = 1024;
 impl Context<'_> {
     pub(crate) fn set_gateway(&mut self, name: &NodeName, is_running: bool) -> Outcome {
         if !is_running {
-            self.txn.remove(keys::gateway(name));
-        } else if self.txn.first_under(keys::GATEWAYS, MAX_GATEWAYS)?.len() == MAX_GATEWAYS {
+            self.txn.remove(keys::gateway_key(name));
+        } else if self
+            .txn
+            .keys_with_prefix(keys::GATEWAYS_PREFIX, MAX_GATEWAYS)?
+            .len()
+            == MAX_GATEWAYS
+        {
             let reason = format!("the cluster already has {MAX_GATEWAYS} gateways");
             let hint = "revoke the gateways that are gone; `wmall health` lists them";
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
                 .hint(hint)
                 .into());
         } else {
-            self.record_holder(Role::Gateway, name)?;
-            self.txn.put(keys::gateway(name), name);
+            self.record_known_principal(Role::Gateway, name)?;
+            self.txn.put(keys::gateway_key(name), name);
         }
         Ok(Response::Done)
     }
@@ -32,7 +37,7 @@ impl State {
     /// Returns the gateways that have started, and have neither shut down nor been revoked.
     pub fn gateways(&self) -> Result<Vec<NodeName>, StoreError> {
         self.store
-            .scan(keys::GATEWAYS, None, MAX_GATEWAYS)?
+            .scan(keys::GATEWAYS_PREFIX, None, MAX_GATEWAYS)?
             .iter()
             .map(|(_, name)| decode(name))
             .collect()

@@ -23,19 +23,25 @@ use crate::{State, keys};
 
 impl Context<'_> {
     /// Removes expired items. Skips any that are not yet due or no longer scheduled for the given time.
-    pub(crate) fn expire(&mut self, items: Vec<(u64, Due)>) -> Outcome {
+    pub(crate) fn remove_expired_items(&mut self, items: Vec<(u64, Due)>) -> Outcome {
         for (at_ms, what) in items {
-            if at_ms > self.now_ms || self.txn.get::<()>(&keys::due(at_ms, &what))?.is_none() {
+            if at_ms > self.now_ms
+                || self
+                    .txn
+                    .get::<()>(&keys::expiry_queue_key(at_ms, &what))?
+                    .is_none()
+            {
                 continue;
             }
 
             match what {
                 Due::Trash(bucket, name, version) => self.drop_version(&bucket, &name, version)?,
                 Due::Multipart(id) => self.end_multipart(&id)?,
-                Due::Bucket(name) => self.drop_bucket(at_ms, &name)?,
+                Due::Bucket(name) => self.continue_bucket_removal(at_ms, &name)?,
                 Due::Pin(id) => {
-                    self.txn.remove(keys::due(at_ms, &Due::Pin(id)));
-                    let key = keys::file(&id);
+                    self.txn
+                        .remove(keys::expiry_queue_key(at_ms, &Due::Pin(id)));
+                    let key = keys::file_key(&id);
                     let Some(mut file) = self.txn.get::<StoredFile>(&key)? else {
                         continue;
                     };
@@ -50,8 +56,12 @@ impl Context<'_> {
 
     /// Adds `change` to a file's reference count, and releases the file if it is then unused. A missing
     /// record is only logged: failing midway would leave the in-memory counters ahead of the database.
-    pub(crate) fn change_references(&mut self, id: &FileId, change: i64) -> Result<(), StoreError> {
-        let key = keys::file(id);
+    pub(crate) fn adjust_file_reference_count(
+        &mut self,
+        id: &FileId,
+        change: i64,
+    ) -> Result<(), StoreError> {
+        let key = keys::file_key(id);
         let Some(mut file) = self.txn.get::<StoredFile>(&key)? else {
             tracing::error!(%id, "a name points to a file that has no record");
             return Ok(());
@@ -64,7 +74,7 @@ impl Context<'_> {
 
     /// Removes a file and releases its chunk lists if it has no references and no pin.
     pub(crate) fn release_if_unused(&mut self, id: &FileId) -> Result<(), StoreError> {
-        let key = keys::file(id);
+        let key = keys::file_key(id);
         let Some(stored) = self.txn.get::<StoredFile>(&key)? else {
             return Ok(());
         };
@@ -76,15 +86,15 @@ impl Context<'_> {
         self.txn.remove(key);
         if self
             .txn
-            .get::<PoolByBucket>(&keys::placement(id))?
+            .get::<PoolByBucket>(&keys::pool_by_bucket_key(id))?
             .is_some()
         {
-            self.txn.remove(keys::placement(id));
+            self.txn.remove(keys::pool_by_bucket_key(id));
         }
         lower(&mut self.derived.counters.files, 1);
 
         for (&list, chunks) in stored.lists.iter().zip(list_lengths(file)) {
-            self.orphan_list(list, chunks, &file.pools)?;
+            self.discard_chunk_list(list, chunks, &file.pools)?;
         }
         Ok(())
     }
@@ -97,7 +107,7 @@ impl Context<'_> {
         chunk: &ChunkId,
         count: u64,
     ) -> Result<(), StoreError> {
-        let key = keys::chunk(pool, chunk);
+        let key = keys::chunk_key(pool, chunk);
         let Some(mut record) = self.txn.get::<ChunkRecord>(&key)? else {
             tracing::error!(
                 name: "a_file_s_chunk_has_no_record",
@@ -113,8 +123,10 @@ impl Context<'_> {
                 at: self.index,
                 since_ms: self.now_ms,
             });
-            self.txn
-                .put(keys::condemned(self.now_ms, pool, chunk), &self.index);
+            self.txn.put(
+                keys::condemned_chunk_key(self.now_ms, pool, chunk),
+                &self.index,
+            );
             let condemned = &mut self.derived.counters.condemned;
             condemned.chunks += 1;
             condemned.bytes += u64::from(record.length);
@@ -133,7 +145,7 @@ impl Context<'_> {
     ) {
         if let Some(condemned) = record.condemned.take() {
             self.txn
-                .remove(keys::condemned(condemned.since_ms, pool, chunk));
+                .remove(keys::condemned_chunk_key(condemned.since_ms, pool, chunk));
             let counters = &mut self.derived.counters.condemned;
             lower(&mut counters.chunks, 1);
             lower(&mut counters.bytes, u64::from(record.length));
@@ -149,7 +161,7 @@ impl Context<'_> {
         }
 
         for &CondemnedChunk { pool, chunk, at } in chunks {
-            let key = keys::chunk(pool, &chunk);
+            let key = keys::chunk_key(pool, &chunk);
             let Some(mut record) = self.txn.get::<ChunkRecord>(&key)? else {
                 continue;
             };
@@ -169,12 +181,13 @@ impl Context<'_> {
             let count = self.derived.groups.entry(group).or_insert(0);
             lower(count, 1);
             let count = *count;
-            self.txn.put(keys::group_count(group.0, group.1), &count);
+            self.txn
+                .put(keys::group_chunk_count_key(group.0, group.1), &count);
             let counters = self.derived.counters.pools.entry(pool).or_default();
             lower(&mut counters.chunks, 1);
             lower(&mut counters.bytes, u64::from(record.length));
 
-            self.txn.remove(keys::digests(pool, &chunk));
+            self.txn.remove(keys::digests_key(pool, &chunk));
             self.txn.remove(key);
             self.feed.push(FeedItem::Deleted(PoolChunk { pool, chunk }));
         }
@@ -199,8 +212,10 @@ impl State {
     /// Returns the items that have expired by `now_ms`, each with its expiry time.
     pub fn due(&self, now_ms: u64, limit: usize) -> Result<Vec<(u64, Due)>, StoreError> {
         let _read_guard = self.read();
-        let page = self.store.scan(keys::DUE, None, limit)?;
-        let due = page.iter().filter_map(|(key, _)| keys::parse_due(key));
+        let page = self.store.scan(keys::EXPIRY_QUEUE_PREFIX, None, limit)?;
+        let due = page
+            .iter()
+            .filter_map(|(key, _)| keys::parse_expiry_queue_key(key));
         Ok(due.take_while(|(at, _)| *at <= now_ms).collect())
     }
 
@@ -212,7 +227,10 @@ impl State {
     ) -> Result<Vec<CondemnedChunk>, StoreError> {
         let _read_guard = self.read();
         let mut chunks = Vec::new();
-        for (key, value) in self.store.scan(keys::CONDEMNED, None, limit)? {
+        for (key, value) in self
+            .store
+            .scan(keys::CONDEMNED_CHUNKS_PREFIX, None, limit)?
+        {
             let Some((since, pool, chunk)) = keys::parse_condemned(&key) else {
                 continue;
             };
@@ -233,7 +251,7 @@ impl State {
     pub fn fenced_parts(&self, limit: usize) -> Result<Vec<(UploadId, PoolId, u32)>, StoreError> {
         let derived = self.read();
         let before = derived.counters.fenced_before_ms;
-        let page = self.store.scan(keys::UPLOAD_PARTS, None, limit)?;
+        let page = self.store.scan(keys::UPLOAD_PARTS_PREFIX, None, limit)?;
         let parts = page
             .iter()
             .filter_map(|(key, _)| keys::parse_upload_part(key));
@@ -250,13 +268,15 @@ impl State {
         chunks: &[PoolChunk],
     ) -> Result<Vec<PoolChunk>, StoreError> {
         let derived = self.read();
-        let mut unreported = self.pieces_known_by(&derived, disk, chunks)?.committed;
+        let mut unreported = self
+            .committed_pieces_of_disk(&derived, disk, chunks)?
+            .committed;
 
         let mut failed = None;
         unreported.retain(|chunk| {
             let ticket = self
                 .store
-                .get(&keys::ticket(disk, chunk.pool, &chunk.chunk));
+                .get(&keys::ticket_key(disk, chunk.pool, &chunk.chunk));
             ticket
                 .map_err(|error| failed = Some(error))
                 .is_ok_and(|ticket| ticket.is_none())
@@ -271,10 +291,10 @@ impl State {
         disk: DiskId,
         chunks: &[PoolChunk],
     ) -> Result<PiecesKnown, StoreError> {
-        self.pieces_known_by(&self.read(), disk, chunks)
+        self.committed_pieces_of_disk(&self.read(), disk, chunks)
     }
 
-    fn pieces_known_by(
+    fn committed_pieces_of_disk(
         &self,
         derived: &Derived,
         disk: DiskId,

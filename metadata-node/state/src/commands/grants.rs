@@ -19,7 +19,7 @@ use crate::keys;
 /// versions.
 const REFERRER_PREFIXES: [u8; 3] = *b"Pox";
 /// Maximum number of records indexed per step.
-const RECORDS_PER_STEP: usize = 1000;
+const RECORDS_PER_INDEXING_STEP: usize = 1000;
 
 /// The stored settings for read grants, and the progress of building the reference index.
 #[derive(Encode, Decode)]
@@ -36,17 +36,17 @@ pub(crate) struct GrantPolicy {
 
 impl Context<'_> {
     fn grant_policy(&self) -> Result<Option<GrantPolicy>, StoreError> {
-        self.txn.get(keys::GRANTS)
+        self.txn.get(keys::GRANT_POLICY_KEY)
     }
 
-    pub(crate) fn set_grants(&mut self, is_wanted: bool) -> Outcome {
+    pub(crate) fn set_grant_enforcement(&mut self, is_wanted: bool) -> Outcome {
         if is_wanted {
-            self.start_indexing()?;
+            self.start_reference_index()?;
         }
 
         if let Some(policy) = self.grant_policy()? {
             self.txn.put(
-                keys::GRANTS.to_vec(),
+                keys::GRANT_POLICY_KEY.to_vec(),
                 &GrantPolicy {
                     is_wanted,
                     epoch: policy.epoch + 1,
@@ -58,10 +58,10 @@ impl Context<'_> {
     }
 
     /// Starts maintaining the reference index. Both read grants and moves between pools need it.
-    pub(crate) fn start_indexing(&mut self) -> Result<(), StoreError> {
+    pub(crate) fn start_reference_index(&mut self) -> Result<(), StoreError> {
         if self.grant_policy()?.is_none() {
             self.txn.put(
-                keys::GRANTS.to_vec(),
+                keys::GRANT_POLICY_KEY.to_vec(),
                 &GrantPolicy {
                     is_wanted: false,
                     secret: None,
@@ -73,7 +73,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    pub(crate) fn is_indexed(&self) -> Result<bool, StoreError> {
+    pub(crate) fn is_reference_index_complete(&self) -> Result<bool, StoreError> {
         Ok(self
             .grant_policy()?
             .is_some_and(|policy| policy.cursor.is_none()))
@@ -81,10 +81,10 @@ impl Context<'_> {
 
     /// Invalidates all read grants issued so far, by advancing the epoch from which the grant key
     /// is derived.
-    pub(crate) fn void_grants(&mut self) -> Result<(), StoreError> {
+    pub(crate) fn invalidate_read_grants(&mut self) -> Result<(), StoreError> {
         if let Some(policy) = self.grant_policy()? {
             self.txn.put(
-                keys::GRANTS.to_vec(),
+                keys::GRANT_POLICY_KEY.to_vec(),
                 &GrantPolicy {
                     epoch: policy.epoch + 1,
                     ..policy
@@ -104,7 +104,7 @@ impl Context<'_> {
     ) -> Result<(), StoreError> {
         match self
             .grant_policy()?
-            .map(|_| keys::reference(file, bucket, owner))
+            .map(|_| keys::file_reference_key(file, bucket, owner))
         {
             Some(key) if exists => self.txn.put(key, &()),
             Some(key) => self.txn.remove(key),
@@ -115,15 +115,18 @@ impl Context<'_> {
 
     /// Returns the bucket and the file of the object, noncurrent version or part stored under
     /// `key`.
-    fn referred_to_by(&self, key: &[u8]) -> Result<Option<(BucketName, FileId)>, StoreError> {
+    fn bucket_and_file_of_record(
+        &self,
+        key: &[u8],
+    ) -> Result<Option<(BucketName, FileId)>, StoreError> {
         Ok(match key.first() {
-            Some(b'o') => keys::bucket_in(key)
+            Some(b'o') => keys::parse_bucket_name(key)
                 .zip(self.txn.get::<ObjectRecord>(key)?.map(|object| object.file)),
-            Some(b'x') => keys::bucket_in(key)
+            Some(b'x') => keys::parse_bucket_name(key)
                 .zip(self.txn.get::<TrashRecord>(key)?.map(|old| old.object.file)),
             _ => {
                 let upload = keys::upload_of_part(key)
-                    .map(|id| self.txn.get::<StoredMultipart>(&keys::multipart(&id)));
+                    .map(|id| self.txn.get::<StoredMultipart>(&keys::multipart_key(&id)));
                 let bucket = upload.transpose()?.flatten().map(|upload| upload.place.0);
                 bucket.zip(self.txn.get::<Part>(key)?.map(|part| part.file))
             }
@@ -139,11 +142,13 @@ impl Context<'_> {
         };
         policy.secret.get_or_insert(blake3::hash(&random.0).into());
 
-        let mut left = RECORDS_PER_STEP;
+        let mut left = RECORDS_PER_INDEXING_STEP;
         while let Some(after) = policy.cursor.clone().filter(|_| left > 0) {
-            let mut owners = self.txn.first_after(&after[..1], Some(&after), left)?;
+            let mut owners = self
+                .txn
+                .keys_with_prefix_after(&after[..1], Some(&after), left)?;
             for owner in &owners {
-                if let Some((bucket, file)) = self.referred_to_by(owner)? {
+                if let Some((bucket, file)) = self.bucket_and_file_of_record(owner)? {
                     self.index_reference(&bucket, owner, &file, true)?;
                 }
             }
@@ -156,7 +161,7 @@ impl Context<'_> {
             policy.cursor = if left == 0 { owners.pop() } else { next_kind };
         }
 
-        self.txn.put(keys::GRANTS.to_vec(), &policy);
+        self.txn.put(keys::GRANT_POLICY_KEY.to_vec(), &policy);
         Ok(Response::Done)
     }
 }

@@ -10,7 +10,7 @@ use wmall_proto::rpc::Response;
 use wmall_proto::topology::MAX_REVOKED;
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::recent::ChangedPart;
 use crate::txn::decode;
 use crate::{State, keys};
@@ -48,13 +48,13 @@ impl Context<'_> {
             self.remove_token(id);
         }
 
-        self.txn.put(keys::token(&token.id), &token);
+        self.txn.put(keys::token_key(&token.id), &token);
         self.derived.join_tokens.insert(token.id, token);
         Ok(Response::Done)
     }
 
     fn remove_token(&mut self, id: TokenId) {
-        self.txn.remove(keys::token(&id));
+        self.txn.remove(keys::token_key(&id));
         self.derived.join_tokens.remove(&id);
     }
 
@@ -97,7 +97,7 @@ impl Context<'_> {
                     bad(format!("the token was issued for {bound}, not for {name}")).into(),
                 );
             }
-            None if self.is_taken(&name) => {
+            None if self.is_node_name_taken(&name) => {
                 let reason = format!("the name {name} is already in use");
                 return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
                     .hint(
@@ -110,25 +110,25 @@ impl Context<'_> {
         }
 
         if matches!(token.role, Role::Client | Role::Validator) {
-            let known: Option<User> = self.txn.get(&keys::user(&name))?;
+            let known: Option<User> = self.txn.get(&keys::user_key(&name))?;
             if known.is_none() || !token.scopes.is_empty() {
                 let scopes = token.scopes.clone();
                 self.txn.put(
-                    keys::user(&name),
+                    keys::user_key(&name),
                     &User {
                         name: name.clone(),
                         scopes,
                     },
                 );
                 if known.is_some() {
-                    self.void_grants()?;
+                    self.invalidate_read_grants()?;
                 }
             }
         }
 
-        self.record_holder(token.role, &name)?;
+        self.record_known_principal(token.role, &name)?;
         if token.role == Role::Data && token.wait_for_layout {
-            self.wait_for_layout(&name);
+            self.require_weight_approval(&name);
         }
 
         self.append_audit_record(
@@ -141,14 +141,14 @@ impl Context<'_> {
             used: Some((name, key)),
             ..token
         };
-        self.txn.put(keys::token(&id), &used);
+        self.txn.put(keys::token_key(&id), &used);
         self.derived.join_tokens.insert(id, used);
         Ok(Response::Done)
     }
 
     /// Returns whether a data node or metadata node has this name, or an unexpired token is bound to it or
     /// was used for it.
-    fn is_taken(&self, name: &NodeName) -> bool {
+    fn is_node_name_taken(&self, name: &NodeName) -> bool {
         let reserves_name = |t: &TokenRecord| {
             let used = t.used.as_ref().map(|(name, _)| name);
             t.expires_ms > self.now_ms && (t.name.as_ref() == Some(name) || used == Some(name))
@@ -168,8 +168,12 @@ impl Context<'_> {
 
     /// Records that a principal has used this name and role. The cluster keeps no list of issued
     /// certificates.
-    pub(crate) fn record_holder(&mut self, role: Role, name: &NodeName) -> Result<(), StoreError> {
-        let key = keys::holder(&Actor {
+    pub(crate) fn record_known_principal(
+        &mut self,
+        role: Role,
+        name: &NodeName,
+    ) -> Result<(), StoreError> {
+        let key = keys::known_principal_key(&Actor {
             role,
             name: name.clone(),
         });
@@ -199,7 +203,13 @@ impl Context<'_> {
                 .join_tokens
                 .values()
                 .any(|t| token_belongs_to(t, &actor));
-            if revoked || token || self.txn.get::<()>(&keys::holder(&actor))?.is_some() {
+            if revoked
+                || token
+                || self
+                    .txn
+                    .get::<()>(&keys::known_principal_key(&actor))?
+                    .is_some()
+            {
                 roles.push(role);
             }
         }
@@ -207,11 +217,11 @@ impl Context<'_> {
         // A user who has scopes but never joined could be a client or a validator, unless it has an access key.
         let users = [Role::Validator, Role::Client];
         if !roles.iter().any(|r| users.contains(r))
-            && self.txn.get::<User>(&keys::user(name))?.is_some()
+            && self.txn.get::<User>(&keys::user_key(name))?.is_some()
         {
             let has_key = !self
                 .txn
-                .first_under(&keys::access_keys_of(name), 1)?
+                .keys_with_prefix(&keys::user_access_keys_prefix(name), 1)?
                 .is_empty();
             roles.extend(
                 users
@@ -224,7 +234,7 @@ impl Context<'_> {
     }
 
     /// Returns the only role in which `name` is known. Fails if there is none or more than one.
-    fn only_role_of(&self, name: &NodeName) -> Result<Role, Refusal> {
+    fn only_role_of(&self, name: &NodeName) -> Result<Role, CommandError> {
         match self.roles_of(name)?.as_slice() {
             [role] => Ok(*role),
             [] => Err(RpcError::not_found(format!("known node, user or operator named {name}"))
@@ -311,7 +321,7 @@ impl Context<'_> {
 
         expired
             .iter()
-            .for_each(|actor| self.txn.remove(keys::revoked(actor)));
+            .for_each(|actor| self.txn.remove(keys::revocation_key(actor)));
 
         // Remove the principal's tokens, used or not, so that it cannot join again with one of them.
         let tokens = self
@@ -324,7 +334,7 @@ impl Context<'_> {
         tokens.into_iter().for_each(|id| self.remove_token(id));
 
         match role {
-            Role::Client | Role::Validator => self.remove_keys_of(&actor.name)?,
+            Role::Client | Role::Validator => self.remove_user_keys_and_rights(&actor.name)?,
             Role::Gateway => _ = self.set_gateway(&actor.name, false)?,
             Role::Metadata | Role::Data | Role::Admin | Role::Viewer => {}
         }
@@ -346,17 +356,17 @@ impl Context<'_> {
         revoked.retain(|r| r.actor != listed && !expired.contains(&r.actor));
         let at = revoked.partition_point(|r| r.actor < listed);
         revoked.insert(at, revocation.clone());
-        self.txn.put(keys::revoked(&listed), &revocation);
+        self.txn.put(keys::revocation_key(&listed), &revocation);
         Ok(Response::Revoked(actor))
     }
 
     pub(crate) fn set_scopes(&mut self, user: User) -> Outcome {
         match user.scopes.len() {
             0 => {
-                self.txn.remove(keys::user(&user.name));
+                self.txn.remove(keys::user_key(&user.name));
                 self.remove_rights_of(&user.name)?;
             }
-            1..=MAX_SCOPES => self.txn.put(keys::user(&user.name), &user),
+            1..=MAX_SCOPES => self.txn.put(keys::user_key(&user.name), &user),
             many => {
                 let reason = format!("{many} scopes exceed the limit of {MAX_SCOPES} per user");
                 return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
@@ -382,7 +392,7 @@ impl State {
     /// Returns a user's scopes. The list is empty if none were set.
     pub fn scopes(&self, name: &NodeName) -> Result<Vec<Scope>, StoreError> {
         let _read_guard = self.read();
-        let stored = self.store.get(&keys::user(name))?;
+        let stored = self.store.get(&keys::user_key(name))?;
         Ok(stored
             .map(|bytes| decode::<User>(&bytes))
             .transpose()?

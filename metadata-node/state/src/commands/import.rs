@@ -9,12 +9,12 @@ use wmall_proto::{BucketName, ErrorCode, FileId, RpcError};
 use super::buckets::check_quota;
 use super::names::ObjectDisposition;
 use crate::command::Due;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::keys;
 
 impl Context<'_> {
     pub(crate) fn import(&mut self, file: FileId, reference: Reference) -> Outcome {
-        let (mut stored, file_key) = self.file(&file)?;
+        let (mut stored, file_key) = self.file_record_and_key(&file)?;
         let size = stored.record.size;
 
         match reference {
@@ -26,7 +26,7 @@ impl Context<'_> {
                 let rules = self
                     .bucket_storing_file(&bucket, &file, &stored.record)?
                     .rules;
-                let key = keys::object(&bucket, &name);
+                let key = keys::object_key(&bucket, &name);
                 if self
                     .txn
                     .get::<ObjectRecord>(&key)?
@@ -76,7 +76,7 @@ impl Context<'_> {
                     record.rules.max_bytes,
                 )?;
 
-                self.change_references(&file, 1)?;
+                self.adjust_file_reference_count(&file, 1)?;
                 let object = ObjectRecord {
                     file,
                     size,
@@ -93,12 +93,13 @@ impl Context<'_> {
                     },
                     ObjectDisposition::Removed { shared: 0 },
                 )?;
-                self.txn.put(keys::bucket(&bucket), &record);
+                self.txn.put(keys::bucket_key(&bucket), &record);
             }
-            Reference::Pin(pin) if lasts_until(pin) > lasts_until(stored.record.pin) => {
+            Reference::Pin(pin) if pin_expiry_ms(pin) > pin_expiry_ms(stored.record.pin) => {
                 self.cancel_pin_expiry(&file, &stored.record);
                 if let Pin::Until(due_ms) = pin {
-                    self.txn.put(keys::due(due_ms, &Due::Pin(file)), &());
+                    self.txn
+                        .put(keys::expiry_queue_key(due_ms, &Due::Pin(file)), &());
                 }
                 stored.record.pin = pin;
                 self.txn.put(file_key, &stored);
@@ -115,7 +116,7 @@ impl Context<'_> {
         name: &BucketName,
         id: &FileId,
         file: &FileRecord,
-    ) -> Result<Bucket, Refusal> {
+    ) -> Result<Bucket, CommandError> {
         let bucket = self.bucket(name)?;
         if !file.pools.contains(&bucket.pool) {
             return Err(
@@ -128,7 +129,7 @@ impl Context<'_> {
 
 /// Returns the time until which a pin keeps its file from deletion, for comparing pins: 0 for no
 /// pin, and the maximum for a pin that never expires.
-fn lasts_until(pin: Pin) -> u128 {
+fn pin_expiry_ms(pin: Pin) -> u128 {
     match pin {
         Pin::None => 0,
         Pin::Until(due_ms) => due_ms.into(),

@@ -61,7 +61,7 @@ impl Context<'_> {
         if present == 0 && level >= GRANTS {
             // Enforce read grants from the start in a new cluster, since it has no clients of
             // earlier releases that lack support for them.
-            self.set_grants(true)?;
+            self.set_grant_enforcement(true)?;
         }
         self.derived.counters.feature_level = level;
         Ok(Response::Done)
@@ -178,9 +178,10 @@ impl State {
             NameCommand::Version(_, VersionChange::Tags(tags)) => self
                 .check_versions()
                 .and_then(|()| check_tags(tags, MAX_TAGS)),
-            NameCommand::Version(_, VersionChange::CopyMarker(_)) => {
-                self.require_level(wmall_proto::release::WHOLE_COPIES, "copies of versions")
-            }
+            NameCommand::Version(_, VersionChange::CopyMarker(_)) => self.require_level(
+                wmall_proto::release::COPY_ORIGINS_LEVEL,
+                "copies of versions",
+            ),
             NameCommand::Version(..) => self.check_versions(),
             NameCommand::AbortMultipart(..) => self.check_gateways(),
             _ => Ok(()),

@@ -16,9 +16,9 @@ use wmall_proto::pg::{MAX_SOURCES, PgKey, PgRow, Source, UNVERIFIED};
 use wmall_proto::rpc::Response;
 use wmall_proto::topology::{DiskInfo, MAX_MOVING, Topology};
 
-use crate::apply::groups_of;
+use crate::apply::placement_groups_of_disk;
 use crate::command::SlotMove;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::keys;
 use crate::recent::ChangedPart;
 
@@ -36,7 +36,7 @@ impl Context<'_> {
         let mut moving: usize = rows.map(|row| row.sources.iter().flatten().count()).sum();
 
         for planned in moves {
-            let row = self.row(planned.group);
+            let row = self.replica_set(planned.group);
             let Some(row) = row.filter(|row| row.version == planned.row_version) else {
                 continue;
             };
@@ -54,7 +54,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    fn row(&self, group: PgKey) -> Option<PgRow> {
+    fn replica_set(&self, group: PgKey) -> Option<PgRow> {
         self.derived.topology.row(group).cloned()
     }
 
@@ -81,7 +81,7 @@ impl Context<'_> {
             .is_some_and(|from| *from != planned.to)
     }
 
-    fn move_slot(&mut self, planned: &SlotMove, mut row: PgRow) -> Result<(), Refusal> {
+    fn move_slot(&mut self, planned: &SlotMove, mut row: PgRow) -> Result<(), CommandError> {
         let slot = usize::from(planned.slot);
         let from = row.slots[slot];
 
@@ -105,14 +105,14 @@ impl Context<'_> {
         row.dirty_at[slot] = Some(self.index);
         row.sources[slot] = sources;
         row.version += 1;
-        self.put_row(planned.group, row);
+        self.store_replica_set(planned.group, row);
         Ok(())
     }
 
     /// Makes a previous disk of a slot a source again, because it has a committed piece that the current disk
     /// lacks.
-    pub(crate) fn adopt_source(&mut self, group: PgKey, slot: u8, disk: DiskId) {
-        let Some(mut row) = self.row(group) else {
+    pub(crate) fn restore_move_source(&mut self, group: PgKey, slot: u8, disk: DiskId) {
+        let Some(mut row) = self.replica_set(group) else {
             return;
         };
         if row.involves(disk) {
@@ -125,17 +125,21 @@ impl Context<'_> {
                 since: self.index,
                 vouched: false,
             });
-            self.put_row(group, row);
+            self.store_replica_set(group, row);
         }
     }
 
     /// Completes the move of a slot to `disk` and releases the sources, if the disk has no dirty mark and no
     /// repair tickets in the group.
-    pub(crate) fn try_complete_move(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
+    pub(crate) fn try_complete_move(
+        &mut self,
+        group: PgKey,
+        disk: DiskId,
+    ) -> Result<(), CommandError> {
         if self.derived.counters.deletion_held {
             return Ok(());
         }
-        let Some(mut row) = self.row(group) else {
+        let Some(mut row) = self.replica_set(group) else {
             return Ok(());
         };
         let Some(slot) = row.slot_of(disk).map(usize::from) else {
@@ -159,15 +163,15 @@ impl Context<'_> {
             return Ok(());
         }
 
-        self.put_row(group, row);
-        self.record_arrival(disk);
+        self.store_replica_set(group, row);
+        self.count_completed_move(disk);
         sources
             .iter()
             .try_for_each(|source| self.release_source(group, source.disk))
     }
 
     /// Completes the moves that were held back while deletion was suspended.
-    pub(crate) fn try_complete_all_moves(&mut self) -> Result<(), Refusal> {
+    pub(crate) fn try_complete_all_moves(&mut self) -> Result<(), CommandError> {
         let topology = self.derived.topology.clone();
         for (&pool, table) in &topology.pools {
             for (number, row) in table.rows.iter().enumerate() {
@@ -186,7 +190,7 @@ impl Context<'_> {
 
     /// Releases a source from a placement group: closes its tickets and tells it, through the commit feed, to
     /// drop its pieces.
-    fn release_source(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
+    fn release_source(&mut self, group: PgKey, disk: DiskId) -> Result<(), CommandError> {
         self.drop_tickets(group, disk)?;
 
         let bits = self
@@ -206,9 +210,9 @@ impl Context<'_> {
         Ok(())
     }
 
-    fn put_row(&mut self, group: PgKey, row: PgRow) {
-        self.txn.put(keys::row(group.0, group.1), &row);
-        if let Some(current) = self.change_row(group) {
+    fn store_replica_set(&mut self, group: PgKey, row: PgRow) {
+        self.txn.put(keys::replica_set_key(group.0, group.1), &row);
+        if let Some(current) = self.replica_set_mut(group) {
             *current = row;
         }
     }
@@ -226,22 +230,22 @@ impl Context<'_> {
                 row.sources[usize::from(slot)]
                     .iter_mut()
                     .for_each(|s| s.vouched = false);
-                self.put_row((pool, wmall_proto::PgId(number as u32)), row);
+                self.store_replica_set((pool, wmall_proto::PgId(number as u32)), row);
             }
         }
     }
 
     /// If a slot of `group` is moving away from `disk`, stops counting the pieces on that slot's
     /// previous disks (its sources) towards redundancy.
-    pub(crate) fn distrust_source_of(&mut self, group: PgKey, disk: DiskId) {
-        let Some(mut row) = self.row(group) else {
+    pub(crate) fn distrust_source_in_group(&mut self, group: PgKey, disk: DiskId) {
+        let Some(mut row) = self.replica_set(group) else {
             return;
         };
         if let Some(slot) = row.source_slot_of(disk) {
             row.sources[usize::from(slot)]
                 .iter_mut()
                 .for_each(|s| s.vouched = false);
-            self.put_row(group, row);
+            self.store_replica_set(group, row);
         }
     }
 
@@ -250,13 +254,13 @@ impl Context<'_> {
         let now = self.now_ms;
         for &disk in down {
             if self.change_disk(disk, |d| d.down_since_ms = d.down_since_ms.or(Some(now))) {
-                self.emit(EventKind::DiskDown { disk });
+                self.emit_event(EventKind::DiskDown { disk });
             }
         }
 
         for &disk in back {
             if self.change_disk(disk, |d| d.down_since_ms = None) {
-                self.emit(EventKind::DiskBack { disk });
+                self.emit_event(EventKind::DiskBack { disk });
             }
         }
         Ok(Response::Done)
@@ -272,7 +276,7 @@ impl Context<'_> {
         change(&mut changed);
         let differs = changed != *known;
         if differs {
-            self.txn.put(keys::disk(disk), &changed);
+            self.txn.put(keys::disk_key(disk), &changed);
             self.change_topology(ChangedPart::Rest)
                 .disks
                 .insert(disk, changed);
@@ -281,7 +285,7 @@ impl Context<'_> {
     }
 
     /// Closes all repair tickets of a disk in a placement group.
-    pub(crate) fn drop_tickets(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
+    pub(crate) fn drop_tickets(&mut self, group: PgKey, disk: DiskId) -> Result<(), CommandError> {
         if self
             .derived
             .tickets
@@ -301,11 +305,11 @@ impl Context<'_> {
             .map(|t| t.pool.pg_bits);
         let Some(bits) = bits else { return Ok(()) };
         let (low, high) = group.1.range(bits);
-        let [low, high] = [low, high].map(|chunk| keys::ticket(disk, group.0, &chunk));
+        let [low, high] = [low, high].map(|chunk| keys::ticket_key(disk, group.0, &chunk));
 
         for key in self
             .txn
-            .keys_between(&keys::tickets_of(disk), &low, &high)?
+            .keys_between(&keys::disk_tickets_prefix(disk), &low, &high)?
         {
             if let Some((.., chunk)) = keys::parse_ticket(&key) {
                 self.close_ticket(disk, group, &chunk, |_| true)?;
@@ -319,7 +323,7 @@ impl Context<'_> {
     pub(crate) fn mark_unverified(&mut self, disk: DiskId) {
         let groups = clean_groups(&self.derived.topology, disk);
         if !groups.is_empty() {
-            self.emit(EventKind::DiskUnvouched {
+            self.emit_event(EventKind::DiskUnvouched {
                 disk,
                 groups: groups.len() as u64,
             });
@@ -333,9 +337,9 @@ impl Context<'_> {
 
     /// Marks all slots of a disk dirty as of this entry.
     pub(crate) fn mark_all_dirty(&mut self, disk: DiskId) {
-        let groups: Vec<PgKey> = groups_of(&self.derived.topology, disk);
+        let groups: Vec<PgKey> = placement_groups_of_disk(&self.derived.topology, disk);
         if !groups.is_empty() {
-            self.emit(EventKind::DiskUnvouched {
+            self.emit_event(EventKind::DiskUnvouched {
                 disk,
                 groups: groups.len() as u64,
             });
@@ -355,7 +359,7 @@ pub fn clean_groups(topology: &Topology, disk: DiskId) -> Vec<PgKey> {
             .row(*group)
             .is_some_and(|row| row.clean_slot_of(disk).is_some())
     };
-    groups_of(topology, disk)
+    placement_groups_of_disk(topology, disk)
         .into_iter()
         .filter(is_clean)
         .collect()

@@ -12,13 +12,13 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError, UploadId};
 
 use super::buckets::check_quota;
 use crate::command::{Due, FileCommit};
-use crate::context::{Context, Outcome, Refusal, exists};
+use crate::context::{CommandError, Context, Outcome, already_exists_error};
 use crate::keys;
 
 /// Maximum number of unfinished uploads per bucket. Their records count towards no quota.
-const MAX_OPEN: usize = 10_000;
+const MAX_OPEN_UPLOADS_PER_BUCKET: usize = 10_000;
 /// Maximum number of parts released per step.
-const PARTS_PER_STEP: usize = 256;
+const PARTS_RELEASED_PER_STEP: usize = 256;
 
 type BucketAndName = (BucketName, ObjectName);
 
@@ -39,7 +39,7 @@ pub(crate) struct StoredMultipart {
 
 impl StoredMultipart {
     /// Returns the record if it is an unfinished upload of `name` in `bucket`.
-    pub(crate) fn if_open(
+    pub(crate) fn require_unfinished(
         found: Option<Self>,
         bucket: &Bucket,
         name: &ObjectName,
@@ -67,27 +67,30 @@ impl Context<'_> {
         let made_at = self.bucket(&place.0)?.made_at;
         if self
             .txn
-            .get::<StoredMultipart>(&keys::multipart(id))?
+            .get::<StoredMultipart>(&keys::multipart_key(id))?
             .is_some()
         {
-            return Err(exists(format!("multipart upload {id}")).into());
+            return Err(already_exists_error(format!("multipart upload {id}")).into());
         }
 
         if self
             .txn
-            .first_under(&keys::multiparts_of(made_at), MAX_OPEN)?
+            .keys_with_prefix(
+                &keys::bucket_multiparts_prefix(made_at),
+                MAX_OPEN_UPLOADS_PER_BUCKET,
+            )?
             .len()
-            == MAX_OPEN
+            == MAX_OPEN_UPLOADS_PER_BUCKET
         {
             let reason = format!(
-                "bucket {} has {MAX_OPEN} unfinished multipart uploads; abort some",
+                "bucket {} has {MAX_OPEN_UPLOADS_PER_BUCKET} unfinished multipart uploads; abort some",
                 place.0
             );
             return Err(RpcError::new(ErrorCode::QuotaExceeded, reason).into());
         }
 
         self.txn.put(
-            keys::listed_multipart(made_at, &place.1, id),
+            keys::multipart_listing_key(made_at, &place.1, id),
             &Multipart {
                 name: place.1.clone(),
                 id: *id,
@@ -102,17 +105,17 @@ impl Context<'_> {
             due_ms: 0,
             ended: false,
         };
-        self.schedule_multipart(id, upload, MULTIPART_EXPIRY_MS);
+        self.store_multipart_with_expiry(id, upload, MULTIPART_EXPIRY_MS);
         Ok(Response::Done)
     }
 
-    pub(crate) fn open_multipart(
+    pub(crate) fn require_unfinished_multipart(
         &self,
         (bucket, name): &BucketAndName,
         id: &UploadId,
-    ) -> Result<StoredMultipart, Refusal> {
-        Ok(StoredMultipart::if_open(
-            self.txn.get(&keys::multipart(id))?,
+    ) -> Result<StoredMultipart, CommandError> {
+        Ok(StoredMultipart::require_unfinished(
+            self.txn.get(&keys::multipart_key(id))?,
             &self.bucket(bucket)?,
             name,
             id,
@@ -126,15 +129,17 @@ impl Context<'_> {
         id: &UploadId,
         number: u32,
         bytes: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         if !(1..=MAX_PART_NUMBER).contains(&number) {
             let reason = format!("part number {number} is not between 1 and {MAX_PART_NUMBER}");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
-        self.open_multipart(place, id)?;
+        self.require_unfinished_multipart(place, id)?;
 
         let bucket = self.bucket(&place.0)?;
-        let replaced = self.txn.get::<Part>(&keys::multipart_part(id, number))?;
+        let replaced = self
+            .txn
+            .get::<Part>(&keys::multipart_part_key(id, number))?;
         let wanted = bucket
             .all_bytes()
             .saturating_add(bytes)
@@ -156,15 +161,15 @@ impl Context<'_> {
         number: u32,
         file: &FileCommit,
         attributes: Attributes,
-    ) -> Result<(), Refusal> {
-        let mut upload = self.open_multipart(place, id)?;
-        let key = keys::multipart_part(id, number);
+    ) -> Result<(), CommandError> {
+        let mut upload = self.require_unfinished_multipart(place, id)?;
+        let key = keys::multipart_part_key(id, number);
         let mut bytes = upload.bytes + file.size;
 
-        self.change_references(&file.id, 1)?;
+        self.adjust_file_reference_count(&file.id, 1)?;
         if let Some(replaced) = self.txn.get::<Part>(&key)? {
             bytes -= replaced.size;
-            self.change_references(&replaced.file, -1)?;
+            self.adjust_file_reference_count(&replaced.file, -1)?;
             self.index_reference(&place.0, &key, &replaced.file, false)?;
         }
 
@@ -181,28 +186,33 @@ impl Context<'_> {
         );
 
         self.charge_multipart(&mut upload, bytes)?;
-        self.schedule_multipart(id, upload, MULTIPART_EXPIRY_MS);
+        self.store_multipart_with_expiry(id, upload, MULTIPART_EXPIRY_MS);
         Ok(())
     }
 
     /// Ends an upload if it has not ended, and releases some of its parts.
-    pub(crate) fn end_multipart(&mut self, id: &UploadId) -> Result<(), Refusal> {
-        let Some(mut upload) = self.txn.get::<StoredMultipart>(&keys::multipart(id))? else {
+    pub(crate) fn end_multipart(&mut self, id: &UploadId) -> Result<(), CommandError> {
+        let Some(mut upload) = self.txn.get::<StoredMultipart>(&keys::multipart_key(id))? else {
             return Ok(());
         };
 
-        self.txn
-            .remove(keys::listed_multipart(upload.made_at, &upload.place.1, id));
+        self.txn.remove(keys::multipart_listing_key(
+            upload.made_at,
+            &upload.place.1,
+            id,
+        ));
         self.charge_multipart(&mut upload, 0)?;
 
-        let parts = self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?;
+        let parts = self
+            .txn
+            .keys_with_prefix(&keys::multipart_parts_prefix(id), PARTS_RELEASED_PER_STEP)?;
         let bucket = upload.place.0.clone();
-        if parts.len() < PARTS_PER_STEP {
+        if parts.len() < PARTS_RELEASED_PER_STEP {
             self.txn
-                .remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
-            self.txn.remove(keys::multipart(id));
+                .remove(keys::expiry_queue_key(upload.due_ms, &Due::Multipart(*id)));
+            self.txn.remove(keys::multipart_key(id));
         } else {
-            self.schedule_multipart(
+            self.store_multipart_with_expiry(
                 id,
                 StoredMultipart {
                     ended: true,
@@ -214,7 +224,7 @@ impl Context<'_> {
 
         for key in parts {
             if let Some(part) = self.txn.get::<Part>(&key)? {
-                self.change_references(&part.file, -1)?;
+                self.adjust_file_reference_count(&part.file, -1)?;
                 self.index_reference(&bucket, &key, &part.file, false)?;
             }
             self.txn.remove(key);
@@ -227,8 +237,8 @@ impl Context<'_> {
         &mut self,
         upload: &mut StoredMultipart,
         bytes: u64,
-    ) -> Result<(), Refusal> {
-        let key = keys::bucket(&upload.place.0);
+    ) -> Result<(), CommandError> {
+        let key = keys::bucket_key(&upload.place.0);
         if let Some(mut bucket) = self
             .txn
             .get::<Bucket>(&key)?
@@ -243,12 +253,19 @@ impl Context<'_> {
     }
 
     /// Stores a multipart upload's record, and reschedules its expiry to `delay_ms` from now.
-    fn schedule_multipart(&mut self, id: &UploadId, mut upload: StoredMultipart, delay_ms: u64) {
+    fn store_multipart_with_expiry(
+        &mut self,
+        id: &UploadId,
+        mut upload: StoredMultipart,
+        delay_ms: u64,
+    ) {
         self.txn
-            .remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
-        upload.due_ms = self.end_of(delay_ms);
-        self.txn
-            .put(keys::due(upload.due_ms, &Due::Multipart(*id)), &());
-        self.txn.put(keys::multipart(id), &upload);
+            .remove(keys::expiry_queue_key(upload.due_ms, &Due::Multipart(*id)));
+        upload.due_ms = self.period_end_ms(delay_ms);
+        self.txn.put(
+            keys::expiry_queue_key(upload.due_ms, &Due::Multipart(*id)),
+            &(),
+        );
+        self.txn.put(keys::multipart_key(id), &upload);
     }
 }

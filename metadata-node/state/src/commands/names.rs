@@ -6,20 +6,20 @@ use wmall_proto::attributes::Attributes;
 use wmall_proto::exact::lower;
 use wmall_proto::file::{FileRecord, ObjectRecord, Pin, TrashRecord};
 use wmall_proto::pool::{Bucket, DEFAULT_UNDELETE_MS};
-use wmall_proto::release::WHOLE_COPIES;
+use wmall_proto::release::COPY_ORIGINS_LEVEL;
 use wmall_proto::rpc::{Condition, NameCommand, Response};
 use wmall_proto::versions::{KEPT_MS, VersionId, VersionOutcome, VersionRef, Versioning};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 
 use super::buckets::check_quota;
 use crate::command::Due;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::history::{HistoryEntry, VersionLabels, check_retention};
 use crate::keys;
 use crate::lists::StoredFile;
 
 /// Maximum number of versions that one command may purge.
-const MAX_PURGE: usize = 1000;
+const MAX_VERSIONS_PER_PURGE: usize = 1000;
 
 /// What becomes of an object that is no longer current.
 #[derive(Clone, Copy, PartialEq)]
@@ -34,7 +34,7 @@ pub(crate) enum ObjectDisposition {
 }
 
 impl Context<'_> {
-    pub(crate) fn change_name(&mut self, command: NameCommand) -> Outcome {
+    pub(crate) fn apply_name_command(&mut self, command: NameCommand) -> Outcome {
         match command {
             NameCommand::Remove {
                 bucket,
@@ -55,13 +55,13 @@ impl Context<'_> {
                 self.change_version(&version, change)?,
             )),
             NameCommand::Repin(file) => self.repin(&file),
-            NameCommand::Purge { bucket, versions } => self.purge(&bucket, &versions),
+            NameCommand::Purge { bucket, versions } => self.purge_versions(&bucket, &versions),
             NameCommand::Import { file, reference } => self.import(file, reference),
             NameCommand::BeginMultipart(bucket, name, id, attributes) => {
                 self.begin_multipart((bucket, name), &id, attributes)
             }
             NameCommand::AbortMultipart(bucket, name, id) => {
-                self.open_multipart(&(bucket, name), &id)?;
+                self.require_unfinished_multipart(&(bucket, name), &id)?;
                 self.end_multipart(&id).map(|()| Response::Done)
             }
         }
@@ -76,9 +76,9 @@ impl Context<'_> {
         file: &FileId,
         size: u64,
         (counted_objects, counted_bytes): (u64, u64),
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let record = self.bucket(bucket)?;
-        let before: Option<ObjectRecord> = self.txn.get(&keys::object(bucket, name))?;
+        let before: Option<ObjectRecord> = self.txn.get(&keys::object_key(bucket, name))?;
         check_condition(bucket, name, before.as_ref(), condition)?;
         if let Some(old) = before.as_ref().filter(|o| o.file != *file) {
             check_retention(&record, name, old, self.now_ms)?;
@@ -105,15 +105,15 @@ impl Context<'_> {
         &self,
         (bucket, name): &(BucketName, ObjectName),
         attributes: &Attributes,
-    ) -> Result<(), Refusal> {
-        let key = keys::object(bucket, name);
+    ) -> Result<(), CommandError> {
+        let key = keys::object_key(bucket, name);
         let Some(object) = self.txn.get::<ObjectRecord>(&key)? else {
             return Ok(());
         };
 
         if self
             .txn
-            .get::<Attributes>(&keys::attributes(&key))?
+            .get::<Attributes>(&keys::attributes_key(&key))?
             .as_ref()
             != Some(attributes)
         {
@@ -128,32 +128,38 @@ impl Context<'_> {
         &mut self,
         from: &[u8],
         to: Option<&[u8]>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         self.txn
-            .rename::<Attributes>(keys::attributes(from), to.map(keys::attributes))?;
+            .rename::<Attributes>(keys::attributes_key(from), to.map(keys::attributes_key))?;
         self.txn
-            .rename::<VersionLabels>(keys::labels(from), to.map(keys::labels))?;
+            .rename::<VersionLabels>(keys::labels_key(from), to.map(keys::labels_key))?;
         self.txn
-            .rename::<u64>(keys::origin(from), to.map(keys::origin))?;
+            .rename::<u64>(keys::origin_key(from), to.map(keys::origin_key))?;
         Ok(self
             .txn
-            .rename::<Vec<u8>>(keys::layout(from), to.map(keys::layout))?)
+            .rename::<Vec<u8>>(keys::part_layout_key(from), to.map(keys::part_layout_key))?)
     }
 
     /// Gives the object under `to` the attributes, tags and parts of the version under `from`.
-    pub(super) fn copy_attributes(&mut self, from: &[u8], to: &[u8]) -> Result<(), Refusal> {
-        if let Some(attributes) = self.txn.get::<Attributes>(&keys::attributes(from))? {
-            self.txn.put(keys::attributes(to), &attributes);
+    pub(super) fn copy_attributes(&mut self, from: &[u8], to: &[u8]) -> Result<(), CommandError> {
+        if let Some(attributes) = self.txn.get::<Attributes>(&keys::attributes_key(from))? {
+            self.txn.put(keys::attributes_key(to), &attributes);
         }
 
         let labels = VersionLabels {
             tags: self.txn.labels(from)?.tags,
             ..self.txn.labels(to)?
         };
-        self.txn.set(keys::labels(to), &labels)?;
+        self.txn
+            .put_or_remove_default(keys::labels_key(to), &labels)?;
 
-        let parts: Vec<u8> = self.txn.get(&keys::layout(from))?.unwrap_or_default();
-        Ok(self.txn.set(keys::layout(to), &parts)?)
+        let parts: Vec<u8> = self
+            .txn
+            .get(&keys::part_layout_key(from))?
+            .unwrap_or_default();
+        Ok(self
+            .txn
+            .put_or_remove_default(keys::part_layout_key(to), &parts)?)
     }
 
     /// Points a name at a file. The caller must have called [`Context::check_set_name`] first. The replaced
@@ -164,8 +170,8 @@ impl Context<'_> {
         file: FileId,
         size: u64,
         shared: u64,
-    ) -> Result<(), Refusal> {
-        let key = keys::object(bucket, name);
+    ) -> Result<(), CommandError> {
+        let key = keys::object_key(bucket, name);
         let object = ObjectRecord {
             file,
             size,
@@ -177,19 +183,19 @@ impl Context<'_> {
             let fate = self.disposition_of_replaced(bucket, name, shared)?;
             is_same = old.file == file;
             if is_same && fate != ObjectDisposition::Kept {
-                self.txn.rename::<u64>(keys::origin(&key), None)?;
+                self.txn.rename::<u64>(keys::origin_key(&key), None)?;
                 self.txn.put(key, &object);
                 return Ok(());
             }
-            self.unlink(bucket, name, old, fate)?;
+            self.remove_current_object(bucket, name, old, fate)?;
         }
 
-        self.link(bucket, name, &object)?;
+        self.insert_current_object(bucket, name, &object)?;
         self.label_new_object(bucket, name)?;
         // Rewriting the same content keeps the attributes, as it does without versioning, unless
         // the write supplies new ones.
-        if is_same && let Some(previous) = self.txn.history(bucket, name, 1)?.pop() {
-            self.copy_attributes(&keys::trash(bucket, name, previous.number), &key)?;
+        if is_same && let Some(previous) = self.txn.newest_history_entries(bucket, name, 1)?.pop() {
+            self.copy_attributes(&keys::trash_key(bucket, name, previous.number), &key)?;
         }
         Ok(())
     }
@@ -199,9 +205,9 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
         shared: u64,
-    ) -> Result<ObjectDisposition, Refusal> {
+    ) -> Result<ObjectDisposition, CommandError> {
         let is_kept = self.txn.versioning(bucket)?.is_enabled()
-            || self.txn.labels(&keys::object(bucket, name))?.id != VersionId::Null;
+            || self.txn.labels(&keys::object_key(bucket, name))?.id != VersionId::Null;
         Ok(if is_kept {
             ObjectDisposition::Kept
         } else {
@@ -210,35 +216,35 @@ impl Context<'_> {
     }
 
     /// Stores the current object of a name that has none.
-    pub(crate) fn link(
+    pub(crate) fn insert_current_object(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
         object: &ObjectRecord,
-    ) -> Result<(), Refusal> {
-        let key = keys::object(bucket, name);
+    ) -> Result<(), CommandError> {
+        let key = keys::object_key(bucket, name);
         let mut record = self.bucket(bucket)?;
         record.objects += 1;
         record.bytes += object.size;
         self.derived.counters.objects += 1;
 
-        self.change_references(&object.file, 1)?;
+        self.adjust_file_reference_count(&object.file, 1)?;
         self.index_reference(bucket, &key, &object.file, true)?;
-        self.txn.put(keys::bucket(bucket), &record);
+        self.txn.put(keys::bucket_key(bucket), &record);
         self.txn.put(key, object);
         Ok(())
     }
 
     /// Removes a name's current object. Unless the object is purged, a noncurrent version takes
     /// over its reference to the file.
-    pub(crate) fn unlink(
+    pub(crate) fn remove_current_object(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
         object: ObjectRecord,
         fate: ObjectDisposition,
-    ) -> Result<(), Refusal> {
-        let key = keys::object(bucket, name);
+    ) -> Result<(), CommandError> {
+        let key = keys::object_key(bucket, name);
         let mut record = self.bucket(bucket)?;
 
         self.index_reference(bucket, &key, &object.file, false)?;
@@ -249,12 +255,12 @@ impl Context<'_> {
 
         let mut version_key = None;
         if fate == ObjectDisposition::Purged {
-            self.change_references(&object.file, -1)?;
+            self.adjust_file_reference_count(&object.file, -1)?;
         } else {
             let due_ms = if fate == ObjectDisposition::Kept {
                 KEPT_MS
             } else {
-                self.end_of(record.rules.undelete_ms)
+                self.period_end_ms(record.rules.undelete_ms)
             };
             let removed = TrashRecord {
                 object,
@@ -270,7 +276,7 @@ impl Context<'_> {
             )?);
         }
 
-        self.txn.put(keys::bucket(bucket), &record);
+        self.txn.put(keys::bucket_key(bucket), &record);
         self.move_attributes(&key, version_key.as_deref())
     }
 
@@ -280,9 +286,9 @@ impl Context<'_> {
         name: &ObjectName,
         condition: Condition,
         purge: bool,
-    ) -> Result<VersionOutcome, Refusal> {
+    ) -> Result<VersionOutcome, CommandError> {
         let record = self.bucket(bucket)?;
-        let current = self.version(&VersionRef::latest(bucket, name))?;
+        let current = self.require_version(&VersionRef::latest(bucket, name))?;
         check_condition(bucket, name, Some(&current.record), condition)?;
         self.check_replaced_entry(bucket, name)?;
 
@@ -298,12 +304,12 @@ impl Context<'_> {
             _ => current.check_unlocked(&record, name, self.now_ms, false)?,
         }
 
-        self.unlink(bucket, name, current.record, fate)?;
-        if purge && self.txn.history(bucket, name, 1)?.is_empty() {
+        self.remove_current_object(bucket, name, current.record, fate)?;
+        if purge && self.txn.newest_history_entries(bucket, name, 1)?.is_empty() {
             self.forget_null_entry(bucket, name)?;
             return Ok(VersionOutcome::default());
         }
-        self.add_marker(bucket, name)
+        self.add_delete_marker(bucket, name)
     }
 
     /// Stores a removed version of a name, and returns its key. The caller accounts for its reference to the file.
@@ -314,7 +320,7 @@ impl Context<'_> {
         id: VersionId,
         record: &TrashRecord,
         fate: ObjectDisposition,
-    ) -> Result<Vec<u8>, Refusal> {
+    ) -> Result<Vec<u8>, CommandError> {
         let mut number = match id {
             VersionId::Number(number) => number,
             VersionId::Null if self.txn.versioning(&bucket.name)? == Versioning::Off => {
@@ -322,10 +328,13 @@ impl Context<'_> {
             }
             // Number the version by when it was first written (its origin), not by the current
             // time. A mirror's copy of a later version can then still sort after it.
-            VersionId::Null if fate == ObjectDisposition::Kept && self.has_level(WHOLE_COPIES) => {
+            VersionId::Null
+                if fate == ObjectDisposition::Kept
+                    && self.has_feature_level(COPY_ORIGINS_LEVEL) =>
+            {
                 let origin = self
                     .txn
-                    .origin(&keys::object(&bucket.name, name), &record.object)?;
+                    .origin(&keys::object_key(&bucket.name, name), &record.object)?;
                 self.txn.number_above_history(&bucket.name, name, origin)?
             }
             VersionId::Null => self.next_version()?,
@@ -334,13 +343,13 @@ impl Context<'_> {
         // One entry may remove several versions of the same name, and each needs its own number.
         while self
             .txn
-            .get::<TrashRecord>(&keys::trash(&bucket.name, name, number))?
+            .get::<TrashRecord>(&keys::trash_key(&bucket.name, name, number))?
             .is_some()
         {
             number += 1;
         }
 
-        let key = keys::trash(&bucket.name, name, number);
+        let key = keys::trash_key(&bucket.name, name, number);
         self.index_reference(&bucket.name, &key, &record.object.file, true)?;
         self.txn.put(key.clone(), record);
         bucket.trash += 1;
@@ -349,9 +358,10 @@ impl Context<'_> {
 
         if let ObjectDisposition::Removed { shared } = fate {
             lower(&mut bucket.trash_bytes, shared);
-            self.txn.set(keys::shared_bytes(&key), &shared)?;
+            self.txn
+                .put_or_remove_default(keys::shared_bytes_key(&key), &shared)?;
             self.txn.put(
-                keys::due(
+                keys::expiry_queue_key(
                     record.due_ms,
                     &Due::Trash(bucket.name.clone(), name.clone(), number),
                 ),
@@ -372,10 +382,10 @@ impl Context<'_> {
         Ok(key)
     }
 
-    fn purge(&mut self, bucket: &BucketName, versions: &[(ObjectName, u64)]) -> Outcome {
-        if versions.len() > MAX_PURGE {
+    fn purge_versions(&mut self, bucket: &BucketName, versions: &[(ObjectName, u64)]) -> Outcome {
+        if versions.len() > MAX_VERSIONS_PER_PURGE {
             let reason = format!(
-                "{} versions exceed the limit of {MAX_PURGE}",
+                "{} versions exceed the limit of {MAX_VERSIONS_PER_PURGE}",
                 versions.len()
             );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
@@ -403,8 +413,8 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
         version: u64,
-    ) -> Result<(), Refusal> {
-        let key = keys::trash(bucket, name, version);
+    ) -> Result<(), CommandError> {
+        let key = keys::trash_key(bucket, name, version);
         let Some(trash) = self.txn.get::<TrashRecord>(&key)? else {
             return Ok(());
         };
@@ -419,27 +429,27 @@ impl Context<'_> {
         self.move_attributes(&key, None)?;
         let shared = self.shared_bytes(&key)?;
         if shared > 0 {
-            self.txn.remove(keys::shared_bytes(&key));
+            self.txn.remove(keys::shared_bytes_key(&key));
         }
 
         self.index_reference(bucket, &key, &trash.object.file, false)?;
         self.txn.remove(key);
-        self.txn.remove(keys::due(
+        self.txn.remove(keys::expiry_queue_key(
             trash.due_ms,
             &Due::Trash(bucket.clone(), name.clone(), version),
         ));
 
-        if let Some(mut record) = self.txn.get::<Bucket>(&keys::bucket(bucket))? {
+        if let Some(mut record) = self.txn.get::<Bucket>(&keys::bucket_key(bucket))? {
             lower(&mut record.trash, 1);
             lower(&mut record.trash_bytes, trash.object.size - shared);
-            self.txn.put(keys::bucket(bucket), &record);
+            self.txn.put(keys::bucket_key(bucket), &record);
         }
         lower(&mut self.derived.counters.trash, 1);
-        Ok(self.change_references(&trash.object.file, -1)?)
+        Ok(self.adjust_file_reference_count(&trash.object.file, -1)?)
     }
 
     fn unpin(&mut self, id: &FileId, purge: bool) -> Outcome {
-        let (mut stored, key) = self.file(id)?;
+        let (mut stored, key) = self.file_record_and_key(id)?;
         let file = &mut stored.record;
         match file.pin {
             Pin::Held => {}
@@ -459,9 +469,10 @@ impl Context<'_> {
         if purge {
             file.pin = Pin::None;
         } else {
-            let due_ms = self.end_of(DEFAULT_UNDELETE_MS);
+            let due_ms = self.period_end_ms(DEFAULT_UNDELETE_MS);
             file.pin = Pin::Until(due_ms);
-            self.txn.put(keys::due(due_ms, &Due::Pin(*id)), &());
+            self.txn
+                .put(keys::expiry_queue_key(due_ms, &Due::Pin(*id)), &());
         }
 
         self.txn.put(key, &stored);
@@ -470,7 +481,7 @@ impl Context<'_> {
     }
 
     fn repin(&mut self, id: &FileId) -> Outcome {
-        let (mut stored, key) = self.file(id)?;
+        let (mut stored, key) = self.file_record_and_key(id)?;
         if !matches!(stored.record.pin, Pin::Until(_)) {
             return Err(RpcError::not_found(format!("removed file {id}")).into());
         }
@@ -484,13 +495,17 @@ impl Context<'_> {
     /// Cancels the scheduled expiry of a file's pin, if there is one.
     pub(crate) fn cancel_pin_expiry(&mut self, id: &FileId, file: &FileRecord) {
         if let Pin::Until(due_ms) = file.pin {
-            self.txn.remove(keys::due(due_ms, &Due::Pin(*id)));
+            self.txn
+                .remove(keys::expiry_queue_key(due_ms, &Due::Pin(*id)));
         }
     }
 
     /// Returns a file's record and its database key, or `NotFound`.
-    pub(crate) fn file(&self, id: &FileId) -> Result<(StoredFile, Vec<u8>), Refusal> {
-        let key = keys::file(id);
+    pub(crate) fn file_record_and_key(
+        &self,
+        id: &FileId,
+    ) -> Result<(StoredFile, Vec<u8>), CommandError> {
+        let key = keys::file_key(id);
         let stored: Option<StoredFile> = self.txn.get(&key)?;
         Ok((
             stored.ok_or_else(|| RpcError::not_found(format!("file {id}")))?,

@@ -12,20 +12,20 @@ use wmall_proto::topology::{DiskInfo, NodeInfo, Topology};
 use wmall_proto::{Address, DiskId, ErrorCode, NodeName, Role, RpcError};
 
 use crate::commands::admission::{
-    TypicalWeights, check_disks, configured_zone, disks_of_node, zone_changes_rows,
+    TypicalWeights, check_disks, configured_zone, disks_of_node, new_zone_changes_slot_limit,
 };
 use crate::context::{Context, Outcome};
 use crate::recent::ChangedPart;
-use crate::starts::{CloneSeen, NO_PROCESS, NodeStarts};
+use crate::starts::{DuplicateProcess, NO_PROCESS, NodeStarts};
 use crate::{State, keys};
 
 /// How long the status shows a duplicate process. A day, since the process may return and the operator may be
 /// asleep.
-const CLONE_SHOWN_MS: u64 = 86_400_000;
+const DUPLICATE_PROCESS_SHOWN_MS: u64 = 86_400_000;
 /// Minimum interval between Raft entries about the same duplicate process, which retries every five seconds.
-const CLONE_RECORD_MS: u64 = 600_000;
+const SAME_DUPLICATE_RECORD_INTERVAL_MS: u64 = 600_000;
 /// Minimum interval between Raft entries about different duplicate processes of one node.
-const OTHER_CLONE_RECORD_MS: u64 = 15_000;
+const OTHER_DUPLICATE_RECORD_INTERVAL_MS: u64 = 15_000;
 
 impl Context<'_> {
     /// Registers a data node. Known disks keep their IDs. A disk with a new incarnation has lost its data, so
@@ -61,7 +61,7 @@ impl Context<'_> {
             release,
             disks,
         } = registration;
-        self.record_holder(Role::Data, &node)?;
+        self.record_known_principal(Role::Data, &node)?;
 
         let topology = &self.derived.topology;
         let before = topology.nodes.get(&node);
@@ -74,7 +74,7 @@ impl Context<'_> {
             .starts
             .get(&node)
             .is_some_and(|known| known.waits)
-            || (!has_weight && zone_changes_rows(&node, &effective_zone, topology));
+            || (!has_weight && new_zone_changes_slot_limit(&node, &effective_zone, topology));
 
         let waiting_zone = (zone != effective_zone).then_some(zone);
         let info = NodeInfo {
@@ -85,7 +85,7 @@ impl Context<'_> {
             maintenance_until_ms,
         };
         if self.derived.topology.nodes.get(&node) != Some(&info) {
-            self.txn.put(keys::node(node.as_str()), &info);
+            self.txn.put(keys::node_key(node.as_str()), &info);
             self.change_topology(ChangedPart::Rest)
                 .nodes
                 .insert(node.clone(), info);
@@ -102,7 +102,8 @@ impl Context<'_> {
         for disk in disks {
             let (id, is_new_incarnation) = self.register_disk(&node, &disk, needs_approval);
             let mut starts = disk.starts;
-            let is_copy = known.is_copy(id, &process, starts) || older.contains(&id);
+            let is_copy =
+                known.is_stale_or_duplicate_disk(id, &process, starts) || older.contains(&id);
             if !is_new_incarnation && is_copy {
                 starts = known
                     .disks
@@ -116,7 +117,7 @@ impl Context<'_> {
         }
 
         if updated != known {
-            self.txn.put(keys::starts(&node), &updated);
+            self.txn.put(keys::node_starts_key(&node), &updated);
             self.derived.starts.insert(node, updated);
         }
         Ok(Response::Registered(registered))
@@ -125,7 +126,7 @@ impl Context<'_> {
     /// Handles a disk that is a stale or duplicate copy: marks it unverified and logs an event.
     fn handle_copied_disk(&mut self, disk: DiskId) {
         self.mark_unverified(disk);
-        self.emit(EventKind::DiskCopied { disk });
+        self.emit_event(EventKind::DiskCopied { disk });
     }
 
     /// Adds or updates a disk in the cluster map. Returns its ID, and whether its incarnation changed.
@@ -136,11 +137,14 @@ impl Context<'_> {
         needs_approval: bool,
     ) -> (DiskId, bool) {
         let known = disk_named(&self.derived.topology, node, disk.name.as_str()).cloned();
-        let id = known.as_ref().map_or_else(|| self.next_disk(), |d| d.id);
+        let id = known
+            .as_ref()
+            .map_or_else(|| self.allocate_disk_id(), |d| d.id);
         let is_new_incarnation = known
             .as_ref()
             .is_some_and(|d| d.incarnation != disk.incarnation);
-        let (weight, weight_waits) = self.admit_disk(node, disk, known.as_ref(), needs_approval);
+        let (weight, weight_waits) =
+            self.granted_disk_weight(node, disk, known.as_ref(), needs_approval);
 
         let info = DiskInfo {
             id,
@@ -165,7 +169,7 @@ impl Context<'_> {
         };
 
         if known.as_ref() != Some(&info) {
-            self.txn.put(keys::disk(id), &info);
+            self.txn.put(keys::disk_key(id), &info);
             self.change_topology(ChangedPart::Rest)
                 .disks
                 .insert(id, info);
@@ -178,7 +182,7 @@ impl Context<'_> {
 
     /// Returns the weight granted to a registering disk, and whether its requested weight is pending
     /// approval. A weight set by an operator stays until the disk's configured weight changes.
-    fn admit_disk(
+    fn granted_disk_weight(
         &self,
         node: &NodeName,
         disk: &DiskRegistration,
@@ -204,11 +208,15 @@ impl Context<'_> {
 
         let others = disks_of_node(topology, node).filter(|d| d.name != disk.name.as_str());
         let of_others = others.map(|d| u64::from(d.weight)).sum();
-        TypicalWeights::excluding(node, topology).admit(disk.weight, of_others, present)
+        TypicalWeights::excluding(node, topology).grant_weight(disk.weight, of_others, present)
     }
 
     /// Records a duplicate process of a known node, to be shown in the status.
-    pub(crate) fn record_clone(&mut self, node: NodeName, address: Option<Address>) -> Outcome {
+    pub(crate) fn record_duplicate_process(
+        &mut self,
+        node: NodeName,
+        address: Option<Address>,
+    ) -> Outcome {
         let runs_at = self
             .derived
             .topology
@@ -220,30 +228,30 @@ impl Context<'_> {
         if let Some((known, runs_at)) = starts.zip(runs_at)
             && known.should_record_clone(address.as_ref(), self.now_ms)
         {
-            let clone = Some(CloneSeen {
+            let clone = Some(DuplicateProcess {
                 at_ms: self.now_ms,
                 address,
                 runs_at,
             });
             let starts = NodeStarts { clone, ..known };
-            self.txn.put(keys::starts(&node), &starts);
+            self.txn.put(keys::node_starts_key(&node), &starts);
             self.derived.starts.insert(node, starts);
         }
         Ok(Response::Done)
     }
 
     /// Requires operator approval for every weight that this node requests from now on.
-    pub(crate) fn wait_for_layout(&mut self, node: &NodeName) {
+    pub(crate) fn require_weight_approval(&mut self, node: &NodeName) {
         let known = self.derived.starts.get(node).cloned().unwrap_or_default();
         let waits = NodeStarts {
             waits: true,
             ..known
         };
-        self.txn.put(keys::starts(node), &waits);
+        self.txn.put(keys::node_starts_key(node), &waits);
         self.derived.starts.insert(node.clone(), waits);
     }
 
-    fn next_disk(&mut self) -> DiskId {
+    fn allocate_disk_id(&mut self) -> DiskId {
         self.derived.counters.next_disk += 1;
         DiskId(self.derived.counters.next_disk)
     }
@@ -258,14 +266,14 @@ fn disk_named<'a>(topology: &'a Topology, node: &NodeName, name: &str) -> Option
 
 impl NodeStarts {
     /// Returns whether a duplicate process should be recorded. False if the same one was recorded within
-    /// [`CLONE_RECORD_MS`], or a different one within [`OTHER_CLONE_RECORD_MS`].
+    /// [`SAME_DUPLICATE_RECORD_INTERVAL_MS`], or a different one within [`OTHER_DUPLICATE_RECORD_INTERVAL_MS`].
     fn should_record_clone(&self, address: Option<&Address>, now_ms: u64) -> bool {
         self.clone.as_ref().is_none_or(|seen| {
             let same = seen.address.as_ref() == address;
             let pause = if same {
-                CLONE_RECORD_MS
+                SAME_DUPLICATE_RECORD_INTERVAL_MS
             } else {
-                OTHER_CLONE_RECORD_MS
+                OTHER_DUPLICATE_RECORD_INTERVAL_MS
             };
             seen.at_ms.saturating_add(pause) <= now_ms
         })
@@ -283,12 +291,14 @@ impl State {
             .filter(|process| *process != NO_PROCESS)
     }
 
-    /// Returns the duplicate processes recorded in the last `CLONE_SHOWN_MS` milliseconds.
+    /// Returns the duplicate processes recorded in the last `DUPLICATE_PROCESS_SHOWN_MS` milliseconds.
     pub fn clones(&self, now_ms: u64) -> Vec<CloneStatus> {
         let derived = self.read();
         let clone_status = |(name, starts): (&NodeName, &NodeStarts)| {
-            let shown = |seen: &CloneSeen| seen.at_ms.saturating_add(CLONE_SHOWN_MS) > now_ms;
-            let CloneSeen {
+            let shown = |seen: &DuplicateProcess| {
+                seen.at_ms.saturating_add(DUPLICATE_PROCESS_SHOWN_MS) > now_ms
+            };
+            let DuplicateProcess {
                 at_ms,
                 address,
                 runs_at,

@@ -17,7 +17,7 @@ use wmall_proto::topology::{DiskInfo, Topology};
 use wmall_proto::{DiskId, ErrorCode, Incarnation, NodeName, RpcError};
 
 use crate::command::Operate;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
@@ -35,16 +35,16 @@ impl State {
         let mut context = Context::new(&*self.store, &mut copy, index);
         context.now_ms = now_ms;
 
-        match context.operate(operate) {
+        match context.apply_admin_operation(operate) {
             Ok(_) => Ok(()),
-            Err(Refusal::Answer(error)) => Err(error),
-            Err(Refusal::Store(error)) => Err(RpcError::internal(error)),
+            Err(CommandError::Answer(error)) => Err(error),
+            Err(CommandError::Store(error)) => Err(RpcError::internal(error)),
         }
     }
 }
 
 impl Context<'_> {
-    pub(crate) fn operate(&mut self, operate: Operate) -> Outcome {
+    pub(crate) fn apply_admin_operation(&mut self, operate: Operate) -> Outcome {
         match operate {
             Operate::StartJob { based_on, .. } if based_on != self.derived.counters.jobs => {
                 let reason = "another job started while this one was being planned";
@@ -80,25 +80,27 @@ impl Context<'_> {
             Operate::Undrain { disks, .. } => self.undrain(&disks),
             Operate::ChangeJob { number, change } => self.change_job(number, change),
             Operate::EndJobs(numbers) => {
-                numbers.iter().for_each(|number| self.end_job(*number));
+                numbers
+                    .iter()
+                    .for_each(|number| self.complete_job_if_drained(*number));
                 Ok(Response::Done)
             }
             Operate::SetMaintenance { node, until_ms } => self.set_maintenance(&node, until_ms),
             Operate::StageWeight { disk, weight } => self.stage_weight(disk, weight),
-            Operate::StageWaiting { node } => self.stage_waiting(&node),
+            Operate::StageWaiting { node } => self.stage_pending_node_changes(&node),
             Operate::ApplyLayout { version } => self.apply_layout(version),
             Operate::RevertLayout => {
                 self.put_draft(LayoutDraft::default());
                 Ok(Response::Done)
             }
-            Operate::Mute { code, until_ms } => self.mute(code, until_ms),
+            Operate::Mute { code, until_ms } => self.set_health_mute(code, until_ms),
             Operate::Forget { disk, .. } => self.forget_disk(disk),
-            Operate::Release { disk, .. } => self.release_disk(disk),
+            Operate::Release { disk, .. } => self.release_from_quarantine(disk),
             Operate::RaiseFeatureLevel(level) => self.raise_feature_level(level),
         }
     }
 
-    fn known_disk(&self, disk: DiskId) -> Result<&DiskInfo, Refusal> {
+    fn known_disk(&self, disk: DiskId) -> Result<&DiskInfo, CommandError> {
         Ok(self
             .derived
             .topology
@@ -114,25 +116,25 @@ impl Context<'_> {
             .clone();
 
         info.maintenance_until_ms = until_ms;
-        self.txn.put(keys::node(node.as_str()), &info);
+        self.txn.put(keys::node_key(node.as_str()), &info);
         self.change_topology(ChangedPart::Rest)
             .nodes
             .insert(node.clone(), info);
         Ok(Response::Done)
     }
 
-    fn mute(&mut self, code: String, until_ms: Option<u64>) -> Outcome {
+    fn set_health_mute(&mut self, code: String, until_ms: Option<u64>) -> Outcome {
         match until_ms {
             Some(until_ms) => {
                 let mute = Mute {
                     code: code.clone(),
                     until_ms,
                 };
-                self.txn.put(keys::mute(&code), &mute);
+                self.txn.put(keys::mute_key(&code), &mute);
                 self.derived.mutes.insert(code, mute);
             }
             None => {
-                self.txn.remove(keys::mute(&code));
+                self.txn.remove(keys::mute_key(&code));
                 self.derived.mutes.remove(&code);
             }
         }
@@ -173,7 +175,7 @@ impl Context<'_> {
         }
         self.derived.counters.tickets.remove(&disk);
 
-        self.txn.remove(keys::disk(disk));
+        self.txn.remove(keys::disk_key(disk));
         let topology = self.change_topology(ChangedPart::Rest);
         let node = topology.disks.remove(&disk).map(|d| d.node);
 
@@ -181,13 +183,13 @@ impl Context<'_> {
         let empty = node.filter(|node| topology.disks.values().all(|d| d.node != *node));
         if let Some(node) = empty {
             topology.nodes.remove(&node);
-            self.txn.remove(keys::node(node.as_str()));
+            self.txn.remove(keys::node_key(node.as_str()));
         }
         Ok(Response::Done)
     }
 
     /// Releases a disk from quarantine. Its pieces count again once it has re-verified them.
-    fn release_disk(&mut self, disk: DiskId) -> Outcome {
+    fn release_from_quarantine(&mut self, disk: DiskId) -> Outcome {
         if self.known_disk(disk)?.quarantined_ms.is_none() {
             let reason = format!("{disk} is not in quarantine");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
@@ -229,7 +231,7 @@ impl Context<'_> {
             self.change_disk(disk, |d| d.quarantined_ms = Some(now));
             // The disk must not count as a move source again, even after it is released from quarantine.
             self.distrust_source(disk);
-            self.emit(EventKind::DiskQuarantined { disk, why });
+            self.emit_event(EventKind::DiskQuarantined { disk, why });
         }
         Ok(Response::Done)
     }
@@ -245,13 +247,13 @@ impl Context<'_> {
             return Ok(Response::Done);
         }
 
-        self.txn.put(keys::usage(sample.at_ms), &sample);
+        self.txn.put(keys::usage_sample_key(sample.at_ms), &sample);
         self.derived.samples.push_back(sample);
 
         while self.derived.samples.len() > MAX_SAMPLES {
             if let Some(old) = self.derived.samples.pop_front() {
-                self.txn.remove(keys::usage(old.at_ms));
-                self.txn.remove(keys::freed(old.at_ms));
+                self.txn.remove(keys::usage_sample_key(old.at_ms));
+                self.txn.remove(keys::freed_bytes_key(old.at_ms));
             }
         }
         Ok(Response::Done)
@@ -277,7 +279,7 @@ pub(super) fn change_job_state(
             return Ok(false);
         }
         (JobChange::Pause, _) => {
-            stop_clock(job, now_ms);
+            stop_job_timer(job, now_ms);
             job.state = JobState::Paused;
         }
         (JobChange::Resume, _) => {
@@ -290,12 +292,12 @@ pub(super) fn change_job_state(
 }
 
 pub(super) fn mark_job_ended(job: &mut Job, state: JobState, now_ms: u64) {
-    stop_clock(job, now_ms);
+    stop_job_timer(job, now_ms);
     job.state = state;
     job.ended_ms = Some(now_ms);
 }
 
-fn stop_clock(job: &mut Job, now_ms: u64) {
+fn stop_job_timer(job: &mut Job, now_ms: u64) {
     if let Some(since) = job.running_since_ms.take() {
         job.ran_ms += now_ms.saturating_sub(since);
     }

@@ -17,7 +17,7 @@ use wmall_proto::{ChunkId, ErrorCode, PoolId, RpcError, UploadId};
 use crate::command::{FileCommit, PartCommit, PromisedChunk};
 use crate::commands::buckets::check_quota;
 use crate::commands::commit::CommitCheck;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::keys;
 use crate::staged::StagedPart;
 
@@ -25,7 +25,7 @@ use crate::staged::StagedPart;
 const MAX_PARTS: u32 = 1024;
 
 /// Approximate bytes that a staged part takes in the database: its chunk list, summary and owner record.
-const STORED_BYTES: u64 = MAX_PIECES_PER_COMMIT as u64 * 32 + 200;
+const STAGED_PART_METADATA_BYTES: u64 = MAX_PIECES_PER_COMMIT as u64 * 32 + 200;
 
 impl Context<'_> {
     /// Commits a part: validates and references its chunks, and stages its summary under the upload.
@@ -41,15 +41,18 @@ impl Context<'_> {
 
         let mut staged = summarize_part(number, &chunks)?;
         staged.rows_from = self.derived.counters.rows_from;
-        self.check_fence(&upload)?;
+        self.check_upload_fence(&upload)?;
         if let Some(name) = bucket {
-            staged.bucket = Some((name.clone(), self.bucket_in(&name, pool)?.made_at));
+            staged.bucket = Some((
+                name.clone(),
+                self.require_bucket_in_pool(&name, pool)?.made_at,
+            ));
         }
 
-        let place = self.admit_part(&owner, upload, pool, number, STORED_BYTES)?;
-        let key = keys::upload_part(&upload, pool, number);
+        let place = self.admit_part(&owner, upload, pool, number, STAGED_PART_METADATA_BYTES)?;
+        let key = keys::upload_part_key(&upload, pool, number);
         let before: Option<StagedPart> = self.txn.get(&key)?;
-        self.check_staging(&staged, before.as_ref())?;
+        self.check_part_fits_quota(&staged, before.as_ref())?;
 
         let checked = match self.validate_chunks(pool, &chunks, ack)? {
             CommitCheck::Good(checked) => checked,
@@ -65,13 +68,13 @@ impl Context<'_> {
 
         // Add the new references before dropping the old ones, so that no chunk is condemned in between.
         if let Some(before) = before {
-            self.unstage(&before)?;
-            self.orphan_list(before.list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
+            self.release_part_quota(&before)?;
+            self.discard_chunk_list(before.list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
         }
 
-        self.change_staged(&staged, |staged, bytes| staged.saturating_add(bytes))?;
+        self.update_staged_bytes(&staged, |staged, bytes| staged.saturating_add(bytes))?;
         self.txn.put(key, &staged);
-        self.record_part(upload, pool, number, &place)?;
+        self.charge_part_to_owner(upload, pool, number, &place)?;
         Ok(Response::Committed(CommitOutcome {
             index: self.index,
             new_file: false,
@@ -81,11 +84,11 @@ impl Context<'_> {
 
     /// Checks that a part fits the byte quota of its target bucket. `before` is the part that it replaces, if
     /// any.
-    fn check_staging(
+    fn check_part_fits_quota(
         &self,
         staged: &StagedPart,
         before: Option<&StagedPart>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let Some((name, _)) = &staged.bucket else {
             return Ok(());
         };
@@ -103,13 +106,13 @@ impl Context<'_> {
 
     /// Returns a file's staged parts in order. Fails if one is missing, or has a different bucket or chunk
     /// size.
-    pub(crate) fn staged_parts(&self, file: &FileCommit) -> Result<Vec<StagedPart>, Refusal> {
+    pub(crate) fn staged_parts(&self, file: &FileCommit) -> Result<Vec<StagedPart>, CommandError> {
         let bucket = file.object.as_ref().map(|(bucket, _)| bucket);
         let mut parts = Vec::new();
         for number in 0..file.parts.min(MAX_PARTS + 1) {
             let stored: Option<StagedPart> =
                 self.txn
-                    .get(&keys::upload_part(&file.upload, file.pool, number))?;
+                    .get(&keys::upload_part_key(&file.upload, file.pool, number))?;
             let missing =
                 || RpcError::not_found(format!("part {number} of upload {}", file.upload));
             let part = stored.ok_or_else(missing)?;
@@ -133,15 +136,15 @@ impl Context<'_> {
     }
 
     /// Stops charging a staged part to its bucket's quota.
-    pub(crate) fn unstage(&mut self, part: &StagedPart) -> Result<(), StoreError> {
-        self.change_staged(part, |mut bytes, by| {
+    pub(crate) fn release_part_quota(&mut self, part: &StagedPart) -> Result<(), StoreError> {
+        self.update_staged_bytes(part, |mut bytes, by| {
             lower(&mut bytes, by);
             bytes
         })
     }
 
     /// Sets the `staged_bytes` of the part's bucket to `change(staged_bytes, part.bytes())`.
-    fn change_staged(
+    fn update_staged_bytes(
         &mut self,
         part: &StagedPart,
         change: fn(u64, u64) -> u64,
@@ -150,7 +153,7 @@ impl Context<'_> {
             return Ok(());
         };
 
-        let key = keys::bucket(name);
+        let key = keys::bucket_key(name);
         // The bucket may have been removed and recreated since the part was staged. The part does not count
         // for the new one.
         if let Some(mut bucket) = self
@@ -167,7 +170,7 @@ impl Context<'_> {
     /// Drops the staged parts of fenced uploads.
     pub(crate) fn drop_parts(&mut self, parts: &[(UploadId, PoolId, u32)]) -> Outcome {
         for (upload, pool, number) in parts {
-            let key = keys::upload_part(upload, *pool, *number);
+            let key = keys::upload_part_key(upload, *pool, *number);
             if upload.started_ms() >= self.derived.counters.fenced_before_ms {
                 continue;
             }
@@ -176,9 +179,9 @@ impl Context<'_> {
             };
 
             self.txn.remove(key);
-            self.forget_part(upload, *pool, *number)?;
-            self.unstage(&part)?;
-            self.orphan_list(part.list, MAX_PIECES_PER_COMMIT as u64, &[*pool])?;
+            self.release_owner_charge(upload, *pool, *number)?;
+            self.release_part_quota(&part)?;
+            self.discard_chunk_list(part.list, MAX_PIECES_PER_COMMIT as u64, &[*pool])?;
         }
         Ok(Response::Done)
     }

@@ -8,20 +8,22 @@ use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, ErrorCode, FileId, PoolId, RpcError};
 
 use super::operations::{change_job_state, mark_job_ended};
-use crate::context::{Context, Outcome, Refusal};
-use crate::file_pools::{check_destination, placement, space_in, unneeded_pools};
+use crate::context::{CommandError, Context, Outcome};
+use crate::file_pools::{
+    check_destination, disk_bytes_in_pools, load_pool_by_bucket, unneeded_pools,
+};
 use crate::keys;
 use crate::lists::{StoredFile, list_lengths};
 
 /// Maximum number of stored jobs that move objects between pools. At the limit, the oldest finished
 /// job is deleted to make room for a new job.
-const MAX_MOVES: usize = 64;
+const MAX_STORED_MOVE_JOBS: usize = 64;
 
 impl Context<'_> {
     pub(crate) fn active_moves(&self) -> Result<impl Iterator<Item = MoveJob> + use<>, StoreError> {
         Ok(self
             .txn
-            .values::<MoveJob>(keys::MOVES)?
+            .values::<MoveJob>(keys::MOVE_JOBS_PREFIX)?
             .into_iter()
             .filter(|stored| !stored.job.state.has_ended()))
     }
@@ -45,12 +47,12 @@ impl Context<'_> {
                 .into());
         }
 
-        let all = self.txn.values::<MoveJob>(keys::MOVES)?;
-        if all.len() >= MAX_MOVES {
+        let all = self.txn.values::<MoveJob>(keys::MOVE_JOBS_PREFIX)?;
+        if all.len() >= MAX_STORED_MOVE_JOBS {
             let full = || {
                 RpcError::new(
                     ErrorCode::OutOfBounds,
-                    format!("{MAX_MOVES} moves are active"),
+                    format!("{MAX_STORED_MOVE_JOBS} moves are active"),
                 )
                 .hint("wait for one to end")
             };
@@ -58,18 +60,18 @@ impl Context<'_> {
                 .iter()
                 .find(|stored| stored.job.state.has_ended())
                 .ok_or_else(full)?;
-            self.txn.remove(keys::move_job(oldest.job.number));
+            self.txn.remove(keys::move_job_key(oldest.job.number));
         }
 
-        self.start_indexing()?;
+        self.start_reference_index()?;
         // Moving the whole bucket also sends its new uploads to the new pool.
         if request.objects == Selection::default() && pool != bucket.pool {
             self.txn.put(
-                keys::previous_pool(&bucket.name),
+                keys::previous_pool_key(&bucket.name),
                 &(bucket.pool, self.now_ms),
             );
             self.txn
-                .put(keys::bucket(&bucket.name), &Bucket { pool, ..bucket });
+                .put(keys::bucket_key(&bucket.name), &Bucket { pool, ..bucket });
         }
 
         self.derived.counters.jobs += 1;
@@ -93,7 +95,7 @@ impl Context<'_> {
         };
 
         self.txn.put(
-            keys::move_job(number),
+            keys::move_job_key(number),
             &MoveJob {
                 job,
                 request,
@@ -106,13 +108,13 @@ impl Context<'_> {
 
     pub(crate) fn change_move(&mut self, mut stored: MoveJob, change: JobChange) -> Outcome {
         change_job_state(&mut stored.job, change, self.now_ms)?;
-        self.txn.put(keys::move_job(stored.job.number), &stored);
+        self.txn.put(keys::move_job_key(stored.job.number), &stored);
         Ok(Response::Done)
     }
 
     /// Saves a running job's position or, with `None`, completes the job.
     pub(crate) fn advance_move(&mut self, number: u64, cursor: Option<Cursor>) -> Outcome {
-        let key = keys::move_job(number);
+        let key = keys::move_job_key(number);
         if let Some(mut stored) = self
             .txn
             .get::<MoveJob>(&key)?
@@ -137,22 +139,23 @@ impl Context<'_> {
         pool: PoolId,
         bucket: u64,
         job: Option<u64>,
-    ) -> Result<(), Refusal> {
-        let (stored, _) = self.file(id)?;
-        let mut placed = placement(&self.txn, id)?;
+    ) -> Result<(), CommandError> {
+        let (stored, _) = self.file_record_and_key(id)?;
+        let mut placed = load_pool_by_bucket(&self.txn, id)?;
         placed.insert(bucket, pool);
-        self.txn.put(keys::placement(id), &placed);
+        self.txn.put(keys::pool_by_bucket_key(id), &placed);
 
-        let unneeded = if self.is_indexed()? {
+        let unneeded = if self.is_reference_index_complete()? {
             unneeded_pools(&self.txn, id, &stored.record, &placed)?
         } else {
             Vec::new()
         };
-        let space =
-            |pools: &[PoolId]| space_in(&self.derived.topology, pools, stored.record.size) as i64;
-        self.count_freed(space(before) + space(&unneeded) - space(&stored.record.pools))?;
+        let space = |pools: &[PoolId]| {
+            disk_bytes_in_pools(&self.derived.topology, pools, stored.record.size) as i64
+        };
+        self.record_freed_bytes(space(before) + space(&unneeded) - space(&stored.record.pools))?;
 
-        if let Some(key) = job.map(keys::move_job)
+        if let Some(key) = job.map(keys::move_job_key)
             && let Some(job) = self.txn.get::<MoveJob>(&key)?
         {
             self.txn.put(
@@ -164,13 +167,13 @@ impl Context<'_> {
             );
         }
 
-        Ok(self.leave_pools(id, stored, &unneeded)?)
+        Ok(self.remove_file_from_pools(id, stored, &unneeded)?)
     }
 
     /// Removes a file from `pools`. Chunk references are released by discarding a chunk list, but
     /// the file still needs its lists for its other pools. So each list is copied, and the copy is
     /// discarded.
-    pub(crate) fn leave_pools(
+    pub(crate) fn remove_file_from_pools(
         &mut self,
         id: &FileId,
         mut stored: StoredFile,
@@ -182,13 +185,16 @@ impl Context<'_> {
             .zip(list_lengths(&stored.record))
             .filter(|_| !pools.is_empty())
         {
-            let ids: Vec<ChunkId> = self.txn.get(&keys::list(*list))?.unwrap_or_default();
+            let ids: Vec<ChunkId> = self
+                .txn
+                .get(&keys::chunk_list_key(*list))?
+                .unwrap_or_default();
             let copy = self.store_list(&ids);
-            self.orphan_list(copy, chunks, pools)?;
+            self.discard_chunk_list(copy, chunks, pools)?;
         }
 
         stored.record.pools.retain(|pool| !pools.contains(pool));
-        self.txn.put(keys::file(id), &stored);
+        self.txn.put(keys::file_key(id), &stored);
         Ok(())
     }
 
@@ -199,20 +205,20 @@ impl Context<'_> {
         id: &FileId,
         bucket: &Bucket,
     ) -> Result<(), StoreError> {
-        let mut placed = placement(&self.txn, id)?;
+        let mut placed = load_pool_by_bucket(&self.txn, id)?;
         if placed.remove(&bucket.made_at).is_some() {
-            self.txn.put(keys::placement(id), &placed);
+            self.txn.put(keys::pool_by_bucket_key(id), &placed);
         }
         Ok(())
     }
 
     /// Records freed disk space, so that the capacity forecast does not mistake it for a trend.
-    pub(crate) fn count_freed(&mut self, bytes: i64) -> Result<(), StoreError> {
+    pub(crate) fn record_freed_bytes(&mut self, bytes: i64) -> Result<(), StoreError> {
         let Some(key) = self
             .derived
             .samples
             .back()
-            .map(|sample| keys::freed(sample.at_ms))
+            .map(|sample| keys::freed_bytes_key(sample.at_ms))
         else {
             return Ok(());
         };

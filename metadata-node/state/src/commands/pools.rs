@@ -6,7 +6,7 @@ use wmall_proto::rpc::Response;
 use wmall_proto::topology::PoolTable;
 use wmall_proto::{DiskId, ErrorCode, PgId, Pool, PoolId, PoolName, RpcError, Scheme};
 
-use crate::context::{Context, Outcome, exists};
+use crate::context::{Context, Outcome, already_exists_error};
 use crate::keys;
 use crate::recent::ChangedPart;
 
@@ -24,7 +24,7 @@ impl Context<'_> {
     ) -> Outcome {
         let topology = &self.derived.topology;
         if topology.pool_named(&name).is_some() {
-            return Err(exists(format!("a pool named {name}")).into());
+            return Err(already_exists_error(format!("a pool named {name}")).into());
         }
         if topology.pools.len() >= MAX_POOLS {
             let reason = format!("a cluster can have at most {MAX_POOLS} pools");
@@ -54,9 +54,10 @@ impl Context<'_> {
             })
             .collect();
 
-        self.txn.put(keys::pool(id), &pool);
+        self.txn.put(keys::pool_key(id), &pool);
         for (number, row) in rows.iter().enumerate() {
-            self.txn.put(keys::row(id, PgId(number as u32)), row);
+            self.txn
+                .put(keys::replica_set_key(id, PgId(number as u32)), row);
         }
         self.change_topology(ChangedPart::All)
             .pools
@@ -87,7 +88,7 @@ impl Context<'_> {
             );
         }
 
-        for bucket in self.txn.values::<Bucket>(keys::BUCKETS)? {
+        for bucket in self.txn.values::<Bucket>(keys::BUCKETS_PREFIX)? {
             if bucket.pool == id {
                 return in_use(
                     format!("bucket {}", bucket.name),
@@ -96,7 +97,7 @@ impl Context<'_> {
             }
             if let Some(rule) = self
                 .txn
-                .rules(&bucket.name)?
+                .lifecycle_rules(&bucket.name)?
                 .iter()
                 .find(|rule| rule.destination().is_some_and(|to| to.pool == *name))
             {
@@ -130,10 +131,10 @@ impl Context<'_> {
             );
         }
 
-        self.txn.remove(keys::pool(id));
+        self.txn.remove(keys::pool_key(id));
         for group in (0..1 << pg_bits).map(PgId) {
-            self.txn.remove(keys::row(id, group));
-            self.txn.remove(keys::group_count(id, group));
+            self.txn.remove(keys::replica_set_key(id, group));
+            self.txn.remove(keys::group_chunk_count_key(id, group));
         }
 
         self.derived.groups.retain(|(pool, _), _| *pool != id);

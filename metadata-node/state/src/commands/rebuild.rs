@@ -20,7 +20,7 @@ use crate::LogId;
 use crate::command::CondemnedChunk;
 use crate::command::{Due, FileCommit};
 use crate::commands::commit::CheckedChunk;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::derived::NO_EPOCH;
 use crate::lists::{StoredFile, count_occurrences};
 use crate::queries::QueryError;
@@ -108,7 +108,7 @@ impl FoundPieces<'_> {
 
 /// Splits a file into its chunk lists: one per full part and one for the remainder. Returns the IDs and
 /// lengths of each list's chunks, followed by its manifest block.
-fn lists_of(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
+fn split_into_chunk_lists(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
     let chunks = manifest.chunks();
     let blocks = manifest.blocks();
     let full = full_parts(chunks.len() as u64) as usize;
@@ -143,7 +143,7 @@ impl State {
             },
         );
 
-        self.amend(log_id.index, |context| {
+        self.apply_outside_raft(log_id.index, |context| {
             let counters = &mut context.derived.counters;
             counters.next_disk = map
                 .disks
@@ -162,25 +162,27 @@ impl State {
             counters.tickets.clear();
             context.derived.tickets.clear();
             for outdated in [
-                keys::NODES,
-                keys::DISKS,
-                keys::TICKETS,
-                keys::JOBS,
-                keys::LAYOUT_DRAFT,
+                keys::NODES_PREFIX,
+                keys::DISKS_PREFIX,
+                keys::TICKETS_PREFIX,
+                keys::JOBS_PREFIX,
+                keys::LAYOUT_DRAFT_KEY,
             ] {
-                context.remove_under(outdated)?;
+                context.remove_keys_with_prefix(outdated)?;
             }
 
-            context.txn.put(keys::REBUILT_AT.to_vec(), &log_id.index);
+            context
+                .txn
+                .put(keys::REBUILD_INDEX_KEY.to_vec(), &log_id.index);
             context.change_topology(ChangedPart::Rest).members.clear();
             for (id, table) in &map.pools {
-                context.txn.put(keys::pool(*id), &table.pool);
+                context.txn.put(keys::pool_key(*id), &table.pool);
             }
             for node in map.nodes.values() {
-                context.txn.put(keys::node(node.name.as_str()), node);
+                context.txn.put(keys::node_key(node.name.as_str()), node);
             }
             for disk in map.disks.values() {
-                context.txn.put(keys::disk(disk.id), disk);
+                context.txn.put(keys::disk_key(disk.id), disk);
             }
             for revocation in &map.revoked {
                 context.adopt_revocation(revocation)?;
@@ -198,7 +200,9 @@ impl State {
                         .iter_mut()
                         .flatten()
                         .for_each(|s| s.vouched = false);
-                    context.txn.put(keys::row(*id, PgId(number as u32)), row);
+                    context
+                        .txn
+                        .put(keys::replica_set_key(*id, PgId(number as u32)), row);
                 }
             }
 
@@ -212,11 +216,13 @@ impl State {
     /// Returns the files that are kept alive only by removed versions or by an expiring pin.
     pub fn expiring_files(&self) -> Result<std::collections::BTreeSet<FileId>, StoreError> {
         let mut versions = BTreeMap::<FileId, u64>::new();
-        crate::txn::for_each_pair(&*self.store, keys::DUE, |key, _| {
-            match keys::parse_due(key) {
+        crate::txn::for_each_pair(&*self.store, keys::EXPIRY_QUEUE_PREFIX, |key, _| {
+            match keys::parse_expiry_queue_key(key) {
                 Some((_, Due::Pin(file))) => _ = versions.entry(file).or_default(),
                 Some((_, Due::Trash(bucket, name, version))) => {
-                    if let Some(stored) = self.store.get(&keys::trash(&bucket, &name, version))? {
+                    if let Some(stored) =
+                        self.store.get(&keys::trash_key(&bucket, &name, version))?
+                    {
                         *versions
                             .entry(decode::<TrashRecord>(&stored)?.object.file)
                             .or_default() += 1;
@@ -241,7 +247,7 @@ impl State {
 
     fn file_record(&self, id: &FileId) -> Result<Option<FileRecord>, StoreError> {
         self.store
-            .get(&keys::file(id))?
+            .get(&keys::file_key(id))?
             .map(|stored| Ok(decode::<StoredFile>(&stored)?.record))
             .transpose()
     }
@@ -272,14 +278,14 @@ impl State {
         self.adopt_files(&[file], map, holders, shards)?;
 
         let index = self.read().index();
-        self.amend(index, |context| {
-            let (mut stored, _) = context.file(&id)?;
+        self.apply_outside_raft(index, |context| {
+            let (mut stored, _) = context.file_record_and_key(&id)?;
             if pin == Pin::None && !pins {
                 stored.record.pin = pin;
             }
 
             let first_copy = context.derived.counters.next_list + 1;
-            context.leave_pools(&id, stored, left)?;
+            context.remove_file_from_pools(&id, stored, left)?;
             // Delete the old chunks now. They have no pieces, and would count as lost.
             context.release_lists(&Vec::from_iter(
                 first_copy..=context.derived.counters.next_list,
@@ -305,7 +311,7 @@ impl State {
     pub fn is_referenced(&self, pool: PoolId, chunk: &ChunkId) -> Result<bool, StoreError> {
         let stored = self
             .store
-            .get(&keys::chunk(pool, chunk))?
+            .get(&keys::chunk_key(pool, chunk))?
             .as_deref()
             .map(decode::<ChunkRecord>)
             .transpose()?;
@@ -328,9 +334,9 @@ impl State {
             shards,
         };
 
-        self.amend(index, |context| {
+        self.apply_outside_raft(index, |context| {
             for FoundFile { pool, manifest } in files {
-                let mut lists = lists_of(manifest);
+                let mut lists = split_into_chunk_lists(manifest);
                 let Some((rest, rest_lengths)) = lists.pop() else {
                     continue;
                 };
@@ -367,10 +373,12 @@ impl State {
     /// hold no reference to the chunk.
     pub fn adopt_derived(&self, chunks: &[(PoolId, ChunkId, u32)]) -> Result<(), StoreError> {
         let index = self.read().index();
-        self.amend(index, |context| {
+        self.apply_outside_raft(index, |context| {
             for (pool, chunk, length) in chunks {
                 if let Some(file) = file_of_one_chunk(*chunk, *length) {
-                    context.txn.put(keys::derived_file(&file), &(*pool, *chunk));
+                    context
+                        .txn
+                        .put(keys::derived_file_key(&file), &(*pool, *chunk));
                 }
             }
             Ok(())
@@ -382,7 +390,7 @@ impl State {
         let missing = || RpcError::not_found(format!("file {id}"));
         let stored = self
             .store
-            .get(&keys::derived_file(id))?
+            .get(&keys::derived_file_key(id))?
             .ok_or_else(missing)?;
         let (pool, chunk): (PoolId, ChunkId) = decode(&stored)?;
         let record: ChunkRecord = self.chunk_record(pool, &chunk)?.ok_or_else(missing)?;
@@ -408,18 +416,18 @@ impl State {
     }
 
     /// Applies `change` as one atomic batch, bypassing the Raft log.
-    fn amend(
+    fn apply_outside_raft(
         &self,
         index: u64,
-        change: impl FnOnce(&mut Context<'_>) -> Result<(), Refusal>,
+        change: impl FnOnce(&mut Context<'_>) -> Result<(), CommandError>,
     ) -> Result<(), StoreError> {
         let _guard = self.lock_changes();
         let mut derived = self.write();
         let mut context = Context::new(&*self.store, &mut derived, index);
         match change(&mut context) {
             Ok(()) => {}
-            Err(Refusal::Store(error)) => return Err(error),
-            Err(Refusal::Answer(error)) => return Err(StoreError(error.to_string())),
+            Err(CommandError::Store(error)) => return Err(error),
+            Err(CommandError::Answer(error)) => return Err(StoreError(error.to_string())),
         }
 
         // No data node follows the commit feed during a rebuild.
@@ -458,7 +466,10 @@ impl Context<'_> {
         for (&pool, table) in &mut self.change_topology(ChangedPart::All).pools {
             for (number, row) in table.rows.iter_mut().enumerate() {
                 row.version = rows_from;
-                rows.push((keys::row(pool, PgId(number as u32)), row.clone()));
+                rows.push((
+                    keys::replica_set_key(pool, PgId(number as u32)),
+                    row.clone(),
+                ));
             }
         }
         rows.iter()
@@ -473,8 +484,8 @@ impl Context<'_> {
         if std::mem::take(&mut counters.deletion_held) {
             counters.feed_epoch = epoch;
             if self.derived.counters.feature_level >= wmall_proto::release::GUARDED_RESTORES {
-                self.remove_under(keys::WITNESSES)?;
-                self.txn.remove(keys::REBUILT_AT.to_vec());
+                self.remove_keys_with_prefix(keys::REPORTED_REVOCATIONS_PREFIX)?;
+                self.txn.remove(keys::REBUILD_INDEX_KEY.to_vec());
             }
             self.try_complete_all_moves()?;
         }

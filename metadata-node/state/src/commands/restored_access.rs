@@ -11,7 +11,7 @@ use wmall_proto::rpc::Response;
 use wmall_proto::topology::{MAX_DISKS, MAX_REVOKED};
 use wmall_proto::{NodeName, Role, Topology};
 
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
@@ -26,19 +26,21 @@ fn lacks_revocation(map: &Topology, revocation: &Revocation) -> bool {
 impl State {
     /// Returns whether access keys and public buckets are on hold after a restore.
     pub fn is_access_held(&self) -> Result<bool, StoreError> {
-        Ok(self.store.get(keys::ACCESS_HELD)?.is_some())
+        Ok(self.store.get(keys::ACCESS_HELD_KEY)?.is_some())
     }
 
     /// Returns whether a restore must suspend access until an operator's review: feature level
     /// `level` supports that, and the metadata has access keys, public buckets or sharing settings.
-    pub(crate) fn has_access_to_hold(&self, level: u32) -> Result<bool, StoreError> {
+    pub(crate) fn needs_access_review_after_restore(&self, level: u32) -> Result<bool, StoreError> {
         let has = |prefix| {
             self.store
                 .scan(prefix, None, 1)
                 .map(|found| !found.is_empty())
         };
         Ok(level >= GUARDED_RESTORES
-            && (has(keys::ACCESS_KEYS)? || has(keys::PUBLIC)? || has(keys::SHARINGS)?))
+            && (has(keys::ACCESS_KEYS_PREFIX)?
+                || has(keys::PUBLIC_BUCKETS_PREFIX)?
+                || has(keys::SHARING_SETTINGS_PREFIX)?))
     }
 
     /// Filters a data node's revocations down to the ones that the metadata lacks.
@@ -54,7 +56,7 @@ impl State {
 
 impl Context<'_> {
     pub(crate) fn allow_access(&mut self) -> Outcome {
-        self.txn.remove(keys::ACCESS_HELD.to_vec());
+        self.txn.remove(keys::ACCESS_HELD_KEY.to_vec());
         Ok(Response::Done)
     }
 
@@ -70,11 +72,11 @@ impl Context<'_> {
             return Ok(Response::Done);
         }
 
-        let own_key = keys::witness(node);
+        let own_key = keys::reported_revocations_key(node);
         let mut confirmed = std::collections::BTreeSet::new();
         for other in self
             .txn
-            .first_under(keys::WITNESSES, MAX_DISKS)?
+            .keys_with_prefix(keys::REPORTED_REVOCATIONS_PREFIX, MAX_DISKS)?
             .iter()
             .filter(|key| **key != own_key)
         {
@@ -95,7 +97,7 @@ impl Context<'_> {
     }
 
     /// Applies a revocation from an earlier incarnation of the metadata.
-    pub(crate) fn adopt_revocation(&mut self, revocation: &Revocation) -> Result<(), Refusal> {
+    pub(crate) fn adopt_revocation(&mut self, revocation: &Revocation) -> Result<(), CommandError> {
         let actor = &revocation.actor;
         let map = &self.derived.topology;
         let is_void = match actor.role {
@@ -107,9 +109,9 @@ impl Context<'_> {
         }
 
         if matches!(actor.role, Role::Client | Role::Validator) {
-            self.remove_keys_of(&actor.name)?;
+            self.remove_user_keys_and_rights(&actor.name)?;
         }
-        self.void_grants()?;
+        self.invalidate_read_grants()?;
         self.append_audit_record(
             None,
             format!("node revoke {actor}, as the data nodes recorded"),
@@ -122,14 +124,14 @@ impl Context<'_> {
             revoked.partition_point(|known| known.actor < *actor),
             revocation.clone(),
         );
-        self.txn.put(keys::revoked(actor), revocation);
+        self.txn.put(keys::revocation_key(actor), revocation);
         Ok(())
     }
 
     /// Removes every key with this prefix.
-    pub(crate) fn remove_under(&mut self, prefix: &[u8]) -> Result<(), StoreError> {
+    pub(crate) fn remove_keys_with_prefix(&mut self, prefix: &[u8]) -> Result<(), StoreError> {
         self.txn
-            .first_under(prefix, usize::MAX)?
+            .keys_with_prefix(prefix, usize::MAX)?
             .into_iter()
             .for_each(|key| self.txn.remove(key));
         Ok(())

@@ -6,10 +6,10 @@ use wmall_proto::rpc::Response;
 use wmall_proto::sharing::{Document, MAX_RIGHTS, Right, Setting, Sharing};
 use wmall_proto::{BucketName, ErrorCode, NodeName, RpcError};
 
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::keys;
 
-pub(super) fn public_access_blocked(bucket: &BucketName) -> Refusal {
+pub(super) fn public_access_blocked(bucket: &BucketName) -> CommandError {
     RpcError::new(
         ErrorCode::Locked,
         format!("bucket {bucket} blocks public access"),
@@ -19,25 +19,29 @@ pub(super) fn public_access_blocked(bucket: &BucketName) -> Refusal {
 }
 
 impl Context<'_> {
-    pub(crate) fn configure(&mut self, bucket: &BucketName, setting: Setting) -> Outcome {
+    pub(crate) fn apply_bucket_setting(
+        &mut self,
+        bucket: &BucketName,
+        setting: Setting,
+    ) -> Outcome {
         self.bucket(bucket)?;
         match setting {
             Setting::Versioning(versioning) => return self.set_versioning(bucket, versioning),
             Setting::Lifecycle(rules) => return self.add_rules(bucket, Vec::new(), rules),
             Setting::Cors(text) => self
                 .txn
-                .set(keys::document(bucket, Document::Cors), &text)?,
+                .put_or_remove_default(keys::document_key(bucket, Document::Cors), &text)?,
             Setting::Tags(text) => self
                 .txn
-                .set(keys::document(bucket, Document::Tags), &text)?,
+                .put_or_remove_default(keys::document_key(bucket, Document::Tags), &text)?,
             Setting::LifecycleText(text) => self
                 .txn
-                .set(keys::document(bucket, Document::Lifecycle), &text)?,
-            Setting::PublicBlock(block) => self.txn.set(
-                keys::sharing(bucket),
+                .put_or_remove_default(keys::document_key(bucket, Document::Lifecycle), &text)?,
+            Setting::PublicBlock(block) => self.txn.put_or_remove_default(
+                keys::sharing_key(bucket),
                 &Sharing {
                     block,
-                    ..self.sharing(bucket)?
+                    ..self.sharing_settings(bucket)?
                 },
             )?,
             Setting::Policy(rights, text) => {
@@ -47,7 +51,7 @@ impl Context<'_> {
                 self.store_rights(bucket, rights, text)?;
             }
             Setting::Right(right) => {
-                let mut rights = self.sharing(bucket)?.rights;
+                let mut rights = self.sharing_settings(bucket)?.rights;
                 let is_same = |other: &mut Right| {
                     other.user == right.user
                         && other.prefix == right.prefix
@@ -70,11 +74,14 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    pub(crate) fn sharing(&self, bucket: &BucketName) -> Result<Sharing, Refusal> {
-        Ok(self.txn.get(&keys::sharing(bucket))?.unwrap_or_default())
+    pub(crate) fn sharing_settings(&self, bucket: &BucketName) -> Result<Sharing, CommandError> {
+        Ok(self
+            .txn
+            .get(&keys::sharing_key(bucket))?
+            .unwrap_or_default())
     }
 
-    fn check_right(&self, bucket: &BucketName, right: &Right) -> Result<(), Refusal> {
+    fn check_right(&self, bucket: &BucketName, right: &Right) -> Result<(), CommandError> {
         Selection {
             prefix: right.prefix.clone(),
             older_than_ms: 0,
@@ -95,7 +102,7 @@ impl Context<'_> {
         }
 
         if self
-            .sharing(bucket)?
+            .sharing_settings(bucket)?
             .block
             .is_some_and(|block| block.rejects_rights)
         {
@@ -110,7 +117,7 @@ impl Context<'_> {
         bucket: &BucketName,
         rights: Vec<Right>,
         policy: Option<String>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let too_many = || {
             let reason = format!(
                 "a bucket can have {MAX_RIGHTS} rights, and a user can have rights in {MAX_SCOPES} buckets"
@@ -121,15 +128,15 @@ impl Context<'_> {
             return too_many();
         }
 
-        let old = self.sharing(bucket)?;
+        let old = self.sharing_settings(bucket)?;
         for user in old.rights.iter().filter_map(|right| right.user.as_ref()) {
-            self.txn.remove(keys::right_of(user, bucket));
+            self.txn.remove(keys::user_right_key(user, bucket));
         }
         for user in rights.iter().filter_map(|right| right.user.as_ref()) {
-            self.txn.put(keys::right_of(user, bucket), bucket);
+            self.txn.put(keys::user_right_key(user, bucket), bucket);
             if self
                 .txn
-                .first_under(&keys::rights_of(user), MAX_SCOPES + 1)?
+                .keys_with_prefix(&keys::user_rights_prefix(user), MAX_SCOPES + 1)?
                 .len()
                 > MAX_SCOPES
             {
@@ -138,23 +145,26 @@ impl Context<'_> {
         }
 
         self.txn
-            .set(keys::document(bucket, Document::Policy), &policy)?;
+            .put_or_remove_default(keys::document_key(bucket, Document::Policy), &policy)?;
         Ok(self
             .txn
-            .set(keys::sharing(bucket), &Sharing { rights, ..old })?)
+            .put_or_remove_default(keys::sharing_key(bucket), &Sharing { rights, ..old })?)
     }
 
     /// Removes a user's rights in all buckets.
-    pub(crate) fn remove_rights_of(&mut self, user: &NodeName) -> Result<(), Refusal> {
-        for bucket in self.txn.values::<BucketName>(&keys::rights_of(user))? {
-            let mut rights = self.sharing(&bucket)?.rights;
+    pub(crate) fn remove_rights_of(&mut self, user: &NodeName) -> Result<(), CommandError> {
+        for bucket in self
+            .txn
+            .values::<BucketName>(&keys::user_rights_prefix(user))?
+        {
+            let mut rights = self.sharing_settings(&bucket)?.rights;
             rights.retain(|right| right.user.as_ref() != Some(user));
             self.store_rights(&bucket, rights, None)?;
         }
         Ok(())
     }
 
-    pub(crate) fn remove_settings(&mut self, bucket: &BucketName) -> Result<(), Refusal> {
+    pub(crate) fn remove_settings(&mut self, bucket: &BucketName) -> Result<(), CommandError> {
         for setting in [
             Setting::Policy(Vec::new(), None),
             Setting::PublicBlock(None),
@@ -162,7 +172,7 @@ impl Context<'_> {
             Setting::Tags(None),
             Setting::LifecycleText(None),
         ] {
-            self.configure(bucket, setting)?;
+            self.apply_bucket_setting(bucket, setting)?;
         }
         Ok(())
     }

@@ -12,21 +12,21 @@ use wmall_proto::release::SHARED_VERSIONS;
 use wmall_proto::versions::Versioning;
 
 use crate::command::FileCommit;
-use crate::context::{Context, Refusal};
+use crate::context::{CommandError, Context};
 use crate::keys;
 
 /// Maximum number of chunk lists that one commit compares.
-const MAX_LISTS: usize = 64;
+const MAX_CHUNK_LISTS_COMPARED: usize = 64;
 
 impl Context<'_> {
     /// Returns the size of the full chunks that a file has at the same positions as the object that it replaces. The
     /// file consists of the chunk lists `parts`, followed by `rest`.
-    pub(crate) fn shared_with_replaced(
+    pub(crate) fn bytes_shared_with_replaced_object(
         &self,
         file: &FileCommit,
         parts: &[u64],
         rest: &[ChunkId],
-    ) -> Result<u64, Refusal> {
+    ) -> Result<u64, CommandError> {
         let place = file
             .object
             .as_ref()
@@ -35,12 +35,14 @@ impl Context<'_> {
             return Ok(0);
         };
 
-        let old = self.txn.get::<ObjectRecord>(&keys::object(bucket, name))?;
+        let old = self
+            .txn
+            .get::<ObjectRecord>(&keys::object_key(bucket, name))?;
         let Some(old) = old.filter(|old| old.file != file.id) else {
             return Ok(0);
         };
 
-        let (stored, _) = self.file(&old.file)?;
+        let (stored, _) = self.file_record_and_key(&old.file)?;
         // Shared bytes are charged only to the newer version. With versioning, any writer could
         // delete that version first and leave the bytes uncharged, so no bytes count as shared.
         if stored.record.chunk_size != file.chunk_size
@@ -51,17 +53,15 @@ impl Context<'_> {
 
         let list = |number: &u64| {
             self.txn
-                .get::<Vec<ChunkId>>(&keys::list(*number))
+                .get::<Vec<ChunkId>>(&keys::chunk_list_key(*number))
                 .map(Option::unwrap_or_default)
         };
         let full = (old.size.min(file.size) / u64::from(file.chunk_size)) as usize;
         let mut shared = 0;
-        for (at, number) in stored
-            .lists
-            .iter()
-            .enumerate()
-            .take(full.div_ceil(MAX_CHUNKS_PER_COMMIT).min(MAX_LISTS))
-        {
+        for (at, number) in stored.lists.iter().enumerate().take(
+            full.div_ceil(MAX_CHUNKS_PER_COMMIT)
+                .min(MAX_CHUNK_LISTS_COMPARED),
+        ) {
             let new = parts.get(at).map_or_else(|| Ok(rest.to_vec()), list)?;
             let count = MAX_CHUNKS_PER_COMMIT.min(full - at * MAX_CHUNKS_PER_COMMIT);
             shared += list(number)?
@@ -77,6 +77,6 @@ impl Context<'_> {
     /// Returns how many bytes of the noncurrent version under `key` are exempt from the bucket's
     /// quota, because it shares them with the object that replaced it.
     pub(crate) fn shared_bytes(&self, key: &[u8]) -> Result<u64, StoreError> {
-        Ok(self.txn.get(&keys::shared_bytes(key))?.unwrap_or(0))
+        Ok(self.txn.get(&keys::shared_bytes_key(key))?.unwrap_or(0))
     }
 }

@@ -8,7 +8,7 @@ use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, DiskId, ErrorCode, Incarnation, PgId, PoolId, RpcError};
 
 use crate::command::FetchedPiece;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::txn::decode;
 use crate::{State, keys};
 
@@ -24,8 +24,8 @@ impl Context<'_> {
         disk: DiskId,
         chunk: &ChunkId,
         ticket: Ticket,
-    ) -> Result<bool, Refusal> {
-        let key = keys::ticket(disk, group.0, chunk);
+    ) -> Result<bool, CommandError> {
+        let key = keys::ticket_key(disk, group.0, chunk);
         if self.txn.get::<Ticket>(&key)?.is_some() {
             return Ok(false);
         }
@@ -33,7 +33,7 @@ impl Context<'_> {
         let count = self.derived.tickets.entry((disk, group)).or_insert(0);
         if *count >= MAX_TICKETS_PER_SLOT {
             self.set_dirty(group, disk, Some(ticket.since));
-            self.distrust_source_of(group, disk);
+            self.distrust_source_in_group(group, disk);
             return Ok(false);
         }
 
@@ -49,7 +49,7 @@ impl Context<'_> {
         group: PgKey,
         chunk: &ChunkId,
         slot: u8,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let row = self
             .derived
             .topology
@@ -70,7 +70,7 @@ impl Context<'_> {
         group: PgKey,
         chunk: &ChunkId,
         closes: impl Fn(&Ticket) -> bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         // Most disks have no tickets. Checking the counter first saves a lookup on every commit.
         if self
             .derived
@@ -82,7 +82,7 @@ impl Context<'_> {
             return Ok(());
         }
 
-        let key = keys::ticket(disk, group.0, chunk);
+        let key = keys::ticket_key(disk, group.0, chunk);
         if self.txn.get::<Ticket>(&key)?.is_some_and(|t| closes(&t)) {
             self.txn.remove(key);
             self.derived
@@ -137,7 +137,7 @@ impl Context<'_> {
             let Some((group, _)) = row.filter(|(_, row)| row.slot_of(disk) == Some(*slot)) else {
                 continue;
             };
-            if self.learn_digest(*pool, chunk, *slot, digest)? {
+            if self.verify_or_record_digest(*pool, chunk, *slot, digest)? {
                 // A ticket opened after the listing records a newer loss, so it stays open.
                 self.close_ticket(disk, group, chunk, |t| t.since <= as_of)?;
             }
@@ -159,12 +159,16 @@ impl Context<'_> {
     }
 
     /// Opens repair tickets for pieces that a disk reports as missing or corrupt.
-    pub(crate) fn report_bad(&mut self, disk: DiskId, chunks: &[(PoolId, ChunkId)]) -> Outcome {
+    pub(crate) fn open_tickets_for_bad_pieces(
+        &mut self,
+        disk: DiskId,
+        chunks: &[(PoolId, ChunkId)],
+    ) -> Outcome {
         self.check_disk_incarnation(disk, None)?;
 
         let mut opened = 0;
         for (pool, chunk) in chunks {
-            let committed: Option<ChunkRecord> = self.txn.get(&keys::chunk(*pool, chunk))?;
+            let committed: Option<ChunkRecord> = self.txn.get(&keys::chunk_key(*pool, chunk))?;
             let Some((group, row)) = self.derived.topology.row_of(*pool, chunk) else {
                 continue;
             };
@@ -189,7 +193,7 @@ impl Context<'_> {
         &self,
         disk: DiskId,
         incarnation: Option<Incarnation>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let known = self.derived.topology.disks.get(&disk);
         let info = known.ok_or_else(|| RpcError::not_found(disk))?;
         if incarnation.is_some_and(|l| l != info.incarnation) {
@@ -208,7 +212,7 @@ impl State {
         chunk: &ChunkId,
     ) -> Result<Option<ChunkRecord>, StoreError> {
         self.store
-            .get(&keys::chunk(pool, chunk))?
+            .get(&keys::chunk_key(pool, chunk))?
             .map(|b| decode(&b))
             .transpose()
     }

@@ -1,16 +1,16 @@
 //! Restores removed objects. In a bucket with versioning, this removes the delete markers.
 
 use wmall_proto::file::{ObjectRecord, TrashRecord};
-use wmall_proto::release::MARKER_UNDO;
+use wmall_proto::release::DELETE_MARKER_UNDO_LEVEL;
 use wmall_proto::rpc::{Condition, Response};
 use wmall_proto::versions::VersionId;
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::keys;
 
 /// Maximum number of a name's versions and markers that one command looks at.
-const MAX_SCANNED: usize = 1000;
+const MAX_HISTORY_ENTRIES_SCANNED: usize = 1000;
 
 impl Context<'_> {
     /// Makes a removed version the current object. An older version that is still in the history is
@@ -22,7 +22,7 @@ impl Context<'_> {
         version: Option<u64>,
     ) -> Outcome {
         self.bucket(bucket)?;
-        let current = keys::object(bucket, name);
+        let current = keys::object_key(bucket, name);
         if self.txn.get::<ObjectRecord>(&current)?.is_some() {
             let reason = format!("object {bucket}/{name} already exists; remove it first");
             let hint = "to undo an overwrite, note the earlier version in `wmall ls --removed`, \
@@ -38,15 +38,19 @@ impl Context<'_> {
         };
         let version = match version {
             Some(version) => version,
-            None => self.newest_version(bucket, name)?.ok_or_else(missing)?,
+            None => self
+                .default_version_to_restore(bucket, name)?
+                .ok_or_else(missing)?,
         };
-        let key = keys::trash(bucket, name, version);
+        let key = keys::trash_key(bucket, name, version);
         let object = self
             .txn
             .get::<TrashRecord>(&key)?
             .ok_or_else(missing)?
             .object;
-        if self.has_level(MARKER_UNDO) && self.remove_markers_above(bucket, name, version)? {
+        if self.has_feature_level(DELETE_MARKER_UNDO_LEVEL)
+            && self.remove_markers_above(bucket, name, version)?
+        {
             return Ok(Response::Done);
         }
 
@@ -55,7 +59,7 @@ impl Context<'_> {
             .txn
             .history_entry(bucket, name, VersionId::Number(version))?
             .is_some();
-        if self.has_level(MARKER_UNDO) && !is_in_history {
+        if self.has_feature_level(DELETE_MARKER_UNDO_LEVEL) && !is_in_history {
             // Skip the quota check. The bucket already stores the removed object, so restoring it
             // is allowed even if the quota has since been lowered.
             self.check_replaced_entry(bucket, name)?;
@@ -90,8 +94,10 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
         version: u64,
-    ) -> Result<bool, Refusal> {
-        let history = self.txn.history(bucket, name, MAX_SCANNED)?;
+    ) -> Result<bool, CommandError> {
+        let history = self
+            .txn
+            .newest_history_entries(bucket, name, MAX_HISTORY_ENTRIES_SCANNED)?;
         let markers = history
             .iter()
             .take_while(|entry| entry.marker_ms.is_some())
@@ -104,43 +110,49 @@ impl Context<'_> {
         }
 
         for marker in &history[..markers] {
-            self.release_entry(bucket, name, *marker)?;
+            self.remove_history_entry(bucket, name, *marker)?;
         }
         self.promote_newest(bucket, name)?;
         Ok(true)
     }
 
     /// Returns the number of the version to restore when the caller names none.
-    fn newest_version(
+    fn default_version_to_restore(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
-    ) -> Result<Option<u64>, Refusal> {
-        let mut prefix = keys::trash(bucket, name, 0);
+    ) -> Result<Option<u64>, CommandError> {
+        let mut prefix = keys::trash_key(bucket, name, 0);
         prefix.truncate(prefix.len() - 8);
         let number_of = |key: &[u8]| keys::parse_trash(key).map(|(.., number)| number);
 
-        let history = self.txn.history(bucket, name, MAX_SCANNED)?;
+        let history = self
+            .txn
+            .newest_history_entries(bucket, name, MAX_HISTORY_ENTRIES_SCANNED)?;
         let Some(kept) = history.iter().find(|entry| entry.marker_ms.is_none()) else {
             return Ok(self
                 .txn
-                .last_under(&prefix)?
+                .last_key_with_prefix(&prefix)?
                 .and_then(|key| number_of(&key)));
         };
 
         // While versioning is suspended, a removal takes the version `null` out of the history, so
         // look for it here. A version that was deleted by its id is restored only if the caller
         // names it.
-        let before_kept = keys::trash(bucket, name, kept.number - 1);
+        let before_kept = keys::trash_key(bucket, name, kept.number - 1);
         let mut newest = None;
-        for key in self
-            .txn
-            .first_after(&prefix, Some(&before_kept), MAX_SCANNED)?
-        {
+        for key in self.txn.keys_with_prefix_after(
+            &prefix,
+            Some(&before_kept),
+            MAX_HISTORY_ENTRIES_SCANNED,
+        )? {
             let number = number_of(&key);
             let is_hidden_null =
                 history[0].id == VersionId::Null && self.txn.labels(&key)?.id == VersionId::Null;
-            if number != Some(kept.number) && !is_hidden_null && self.has_level(MARKER_UNDO) {
+            if number != Some(kept.number)
+                && !is_hidden_null
+                && self.has_feature_level(DELETE_MARKER_UNDO_LEVEL)
+            {
                 continue;
             }
 

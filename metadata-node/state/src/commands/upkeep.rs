@@ -6,20 +6,20 @@ use std::collections::BTreeMap;
 
 use wmall_proto::job::JobChange;
 use wmall_proto::lifecycle::{Action, LifecycleRule, MAX_RULES, RuleVersions, deciding_rule};
-use wmall_proto::release::GUARDED_EXPIRY;
+use wmall_proto::release::MIRROR_AWARE_EXPIRY_LEVEL;
 use wmall_proto::rpc::{Condition, Response, UpkeepCommand};
 use wmall_proto::versions::{MAX_TAGS, VersionChange, VersionId, VersionRef, check_tags};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use crate::command::Item;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::expiry::MAX_KEPT_VERSIONS;
-use crate::file_pools::{check_destination, space_in};
+use crate::file_pools::{check_destination, disk_bytes_in_pools};
 use crate::history::VersionOrMarker;
 use crate::keys;
 
 /// Maximum number of buckets with lifecycle rules, and of buckets with mirrors.
-const MAX_BUCKETS: usize = 256;
+const MAX_BUCKETS_PER_SETTING: usize = 256;
 
 fn check_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcError> {
     if found <= limit {
@@ -43,16 +43,16 @@ fn check_label(what: &str, text: &str) -> Result<(), RpcError> {
 }
 
 impl Context<'_> {
-    pub(crate) fn upkeep(&mut self, command: UpkeepCommand) -> Outcome {
+    pub(crate) fn apply_upkeep_command(&mut self, command: UpkeepCommand) -> Outcome {
         match command {
             UpkeepCommand::StartMove(request, plan) => self.start_move(request, plan),
             UpkeepCommand::SetRule(bucket, rule) => {
-                let mut others = self.txn.rules(&bucket)?;
+                let mut others = self.txn.lifecycle_rules(&bucket)?;
                 others.retain(|other| other.id != rule.id);
                 self.add_rules(&bucket, others, vec![rule])
             }
             UpkeepCommand::RemoveRule(bucket, id) => {
-                let mut rules = self.txn.rules(&bucket)?;
+                let mut rules = self.txn.lifecycle_rules(&bucket)?;
                 let missing = || {
                     RpcError::not_found(format!("rule {id:?} in bucket {bucket}")).hint(format!(
                         "`wmall bucket lifecycle ls {bucket}` lists the rules"
@@ -62,7 +62,11 @@ impl Context<'_> {
                     .extract_if(.., |rule| rule.id == id)
                     .last()
                     .ok_or_else(missing)?;
-                self.store_for_bucket(keys::LIFECYCLES, keys::lifecycle(&bucket), rules)
+                self.store_for_bucket(
+                    keys::LIFECYCLE_RULES_PREFIX,
+                    keys::lifecycle_key(&bucket),
+                    rules,
+                )
             }
             UpkeepCommand::RemovePool(name) => self.remove_pool(&name),
             UpkeepCommand::ReportMirror(bucket, name, report) => {
@@ -72,7 +76,7 @@ impl Context<'_> {
     }
 
     /// Stores a bucket's list of settings under `key`, or removes the key if the list is empty.
-    /// Fails if more than `MAX_BUCKETS` buckets then have a key under `prefix`.
+    /// Fails if more than `MAX_BUCKETS_PER_SETTING` buckets then have a key under `prefix`.
     fn store_for_bucket<T: bincode::Encode>(
         &mut self,
         prefix: &[u8],
@@ -87,8 +91,10 @@ impl Context<'_> {
 
         check_limit(
             "buckets with such a setting",
-            self.txn.first_under(prefix, MAX_BUCKETS + 1)?.len(),
-            MAX_BUCKETS,
+            self.txn
+                .keys_with_prefix(prefix, MAX_BUCKETS_PER_SETTING + 1)?
+                .len(),
+            MAX_BUCKETS_PER_SETTING,
         )?;
         Ok(Response::Done)
     }
@@ -116,7 +122,7 @@ impl Context<'_> {
             }
             if let Some(to) = rule.destination() {
                 check_destination(&self.derived.topology, &bucket, to)?;
-                self.start_indexing()?;
+                self.start_reference_index()?;
             } else if rule.objects.older_than_ms == 0
                 && rule.filter.from_ms.is_none()
                 && rule.action != Action::PruneMarkers
@@ -131,7 +137,11 @@ impl Context<'_> {
         }
 
         rules.extend(added);
-        self.store_for_bucket(keys::LIFECYCLES, keys::lifecycle(name), rules)
+        self.store_for_bucket(
+            keys::LIFECYCLE_RULES_PREFIX,
+            keys::lifecycle_key(name),
+            rules,
+        )
     }
 
     /// Removes the items that have expired under the bucket's rules. Each item is checked again,
@@ -145,7 +155,7 @@ impl Context<'_> {
         let rules = if self.derived.counters.deletion_held {
             Vec::new()
         } else {
-            self.txn.rules(bucket)?
+            self.txn.lifecycle_rules(bucket)?
         };
         let slowest = self
             .txn
@@ -153,7 +163,7 @@ impl Context<'_> {
 
         let mut sizes_by_rule = BTreeMap::<&str, Vec<u64>>::new();
         for (name, item) in items {
-            let Some(candidate) = self.txn.candidate(bucket, &rules, name, *item)? else {
+            let Some(candidate) = self.txn.lifecycle_candidate(bucket, &rules, name, *item)? else {
                 continue;
             };
             let Some(rule) = deciding_rule(&rules, &record.rules, &candidate, self.now_ms) else {
@@ -162,7 +172,7 @@ impl Context<'_> {
             if rule.destination().is_some()
                 || slowest
                     .as_ref()
-                    .is_some_and(|mirror| mirror.may_lack(&candidate))
+                    .is_some_and(|mirror| mirror.may_not_have_copied(&candidate))
             {
                 continue;
             }
@@ -173,12 +183,12 @@ impl Context<'_> {
                     .or_default()
                     .push(candidate.size.unwrap_or(0)),
                 // An item that is locked stays.
-                Err(Refusal::Answer(_)) => {}
+                Err(CommandError::Answer(_)) => {}
                 Err(error) => return Err(error),
             }
         }
 
-        if self.has_level(GUARDED_EXPIRY) {
+        if self.has_feature_level(MIRROR_AWARE_EXPIRY_LEVEL) {
             self.emit_expiries(bucket.as_str(), sizes_by_rule)?;
         }
         Ok(Response::Done)
@@ -189,7 +199,7 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
         item: Item,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let version = match item {
             Item::Upload(id) => return self.end_multipart(&id),
             Item::Current => None,
@@ -199,7 +209,7 @@ impl Context<'_> {
             version,
             ..VersionRef::latest(bucket, name)
         };
-        let found = self.txn.locate(&wanted)?;
+        let found = self.txn.find_version_or_marker(&wanted)?;
         let outcome = self.change_version(
             &wanted,
             VersionChange::Delete {
@@ -209,22 +219,25 @@ impl Context<'_> {
         )?;
 
         if let Some(VersionOrMarker::Version(expired)) = found.filter(|_| !outcome.is_marker) {
-            let file = self.file(&expired.record.file)?.0.record;
-            self.count_freed(
-                (space_in(&self.derived.topology, &file.pools, file.size) / file.references.max(1))
-                    as i64,
+            let file = self.file_record_and_key(&expired.record.file)?.0.record;
+            self.record_freed_bytes(
+                (disk_bytes_in_pools(&self.derived.topology, &file.pools, file.size)
+                    / file.references.max(1)) as i64,
             )?;
         }
         Ok(())
     }
 
     /// Ends the background work on a bucket that is being removed.
-    pub(crate) fn end_upkeep(&mut self, bucket: &BucketName) -> Result<(), Refusal> {
+    pub(crate) fn stop_rules_mirrors_and_moves(
+        &mut self,
+        bucket: &BucketName,
+    ) -> Result<(), CommandError> {
         for key in [
-            keys::lifecycle(bucket),
-            keys::mirrors(bucket),
-            keys::mirror_passes(bucket),
-            keys::previous_pool(bucket),
+            keys::lifecycle_key(bucket),
+            keys::mirrors_key(bucket),
+            keys::mirror_passes_key(bucket),
+            keys::previous_pool_key(bucket),
         ] {
             self.txn.remove(key);
         }

@@ -3,7 +3,7 @@
 use wmall_proto::identity::Actor;
 use wmall_proto::{PoolId, UploadId};
 
-use crate::context::{Context, Refusal as Refused};
+use crate::context::{CommandError as Refused, Context};
 use crate::keys;
 use crate::waiting::PartOwner;
 
@@ -20,7 +20,7 @@ impl Context<'_> {
         let mut waiting = None;
         if let Some(before) = self
             .txn
-            .get::<PartOwner>(&keys::part_owner(&upload, pool, part))?
+            .get::<PartOwner>(&keys::part_owner_key(&upload, pool, part))?
         {
             let mut without = self.derived.waiting.clone();
             without.remove((upload, pool), &before);
@@ -32,27 +32,28 @@ impl Context<'_> {
     }
 
     /// Charges a staged part to its owner, replacing any earlier charge for the same part.
-    pub(crate) fn record_part(
+    pub(crate) fn charge_part_to_owner(
         &mut self,
         upload: UploadId,
         pool: PoolId,
         part: u32,
         owner: &PartOwner,
     ) -> Result<(), Refused> {
-        self.forget_part(&upload, pool, part)?;
-        self.txn.put(keys::part_owner(&upload, pool, part), owner);
+        self.release_owner_charge(&upload, pool, part)?;
+        self.txn
+            .put(keys::part_owner_key(&upload, pool, part), owner);
         self.derived.waiting.add((upload, pool), owner);
         Ok(())
     }
 
     /// Stops charging a part to its owner.
-    pub(crate) fn forget_part(
+    pub(crate) fn release_owner_charge(
         &mut self,
         upload: &UploadId,
         pool: PoolId,
         part: u32,
     ) -> Result<(), Refused> {
-        let key = keys::part_owner(upload, pool, part);
+        let key = keys::part_owner_key(upload, pool, part);
         if let Some(owner) = self.txn.get::<PartOwner>(&key)? {
             self.derived.waiting.remove((*upload, pool), &owner);
             self.txn.remove(key);

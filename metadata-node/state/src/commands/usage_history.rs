@@ -8,18 +8,20 @@ use crate::context::{Context, Outcome};
 use crate::txn::Txn;
 use crate::{State, keys};
 
-const RECENT_RECORDS: usize = 48;
+const RECENT_RECORDS_KEPT: usize = 48;
 /// Number of daily records to keep: more than 13 months. Records are pruned by count rather than
 /// age, so that a wrong clock cannot erase them.
-const DAILY_RECORDS: usize = 400;
+const DAILY_RECORDS_KEPT: usize = 400;
 const DAY_MS: u64 = 86_400_000;
 
 impl Context<'_> {
     pub(crate) fn record_history(&mut self, record: &UsageRecord) -> Outcome {
-        self.txn.put(keys::usage_record(record.at_ms), record);
+        self.txn.put(keys::usage_record_key(record.at_ms), record);
 
-        let all = self.txn.first_under(keys::USAGE_HISTORY, usize::MAX)?;
-        let older = &all[..all.len().saturating_sub(RECENT_RECORDS)];
+        let all = self
+            .txn
+            .keys_with_prefix(keys::USAGE_HISTORY_PREFIX, usize::MAX)?;
+        let older = &all[..all.len().saturating_sub(RECENT_RECORDS_KEPT)];
         let day = |key: &[u8]| {
             key.last_chunk()
                 .map(|time| u64::from_be_bytes(*time) / DAY_MS)
@@ -27,7 +29,7 @@ impl Context<'_> {
         let days = older.chunk_by(|one, next| day(one) == day(next));
 
         for (age, of_day) in days.rev().enumerate() {
-            for key in of_day.iter().skip(usize::from(age < DAILY_RECORDS)) {
+            for key in of_day.iter().skip(usize::from(age < DAILY_RECORDS_KEPT)) {
                 self.txn.remove(key.clone());
             }
         }
@@ -40,6 +42,6 @@ impl State {
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn usage_history(&self) -> Result<Vec<UsageRecord>, StoreError> {
-        Txn::new(&*self.store).values(keys::USAGE_HISTORY)
+        Txn::new(&*self.store).values(keys::USAGE_HISTORY_PREFIX)
     }
 }

@@ -3,7 +3,7 @@
 use wmall_kv::StoreError;
 use wmall_proto::exact::lower;
 use wmall_proto::file::TrashRecord;
-use wmall_proto::release::WHOLE_COPIES;
+use wmall_proto::release::COPY_ORIGINS_LEVEL;
 use wmall_proto::rpc::{Condition, Response};
 use wmall_proto::versions::{
     KEPT_MS, ObjectLock, Properties, Retention, VersionChange, VersionId, VersionOutcome,
@@ -13,7 +13,7 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use super::names::{ObjectDisposition, check_condition};
 use crate::command::Due;
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::history::{
     BucketHistory, HistoryEntry, StoredVersion, VersionLabels, VersionOrMarker, highest_origin,
 };
@@ -33,7 +33,7 @@ impl Context<'_> {
             }
             _ => {
                 self.txn.put(
-                    keys::versioning(bucket),
+                    keys::versioning_key(bucket),
                     &BucketHistory {
                         versioning: wanted,
                         ..history
@@ -49,17 +49,18 @@ impl Context<'_> {
     /// number is reused after a restore from a backup. It stays below 2⁵³, so that JSON can
     /// represent it exactly.
     pub(crate) fn next_version(&mut self) -> Result<u64, StoreError> {
-        let number = (self.txn.get::<u64>(keys::LAST_VERSION)?.unwrap_or(0) + 1)
+        let number = (self.txn.get::<u64>(keys::LAST_VERSION_KEY)?.unwrap_or(0) + 1)
             .max(self.date_ms().saturating_mul(1000))
             .max((self.index + 1) << 16);
-        let is_runaway = number > highest_origin(self.date_ms()) && self.has_level(WHOLE_COPIES);
+        let is_runaway =
+            number > highest_origin(self.date_ms()) && self.has_feature_level(COPY_ORIGINS_LEVEL);
         let number = if is_runaway {
             self.date_ms() * 1000
         } else {
             number
         };
 
-        self.txn.put(keys::LAST_VERSION.to_vec(), &number);
+        self.txn.put(keys::LAST_VERSION_KEY.to_vec(), &number);
         Ok(number)
     }
 
@@ -77,7 +78,7 @@ impl Context<'_> {
         } else {
             &mut history.versions
         };
-        let key = keys::history_entry(bucket, name, entry.number);
+        let key = keys::history_entry_key(bucket, name, entry.number);
         if is_listed {
             *count += 1;
             self.txn.put(key, &entry);
@@ -87,9 +88,10 @@ impl Context<'_> {
         }
 
         if is_listed && entry.id == VersionId::Null {
-            self.txn.put(keys::null_entry(bucket, name), &entry.number);
+            self.txn
+                .put(keys::null_version_number_key(bucket, name), &entry.number);
         }
-        self.txn.put(keys::versioning(bucket), &history);
+        self.txn.put(keys::versioning_key(bucket), &history);
         Ok(())
     }
 
@@ -102,11 +104,11 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<(), StoreError> {
-        let key = keys::null_entry(bucket, name);
+        let key = keys::null_version_number_key(bucket, name);
         if self.txn.get::<u64>(&key)?.is_some()
             && self
                 .txn
-                .locate(&VersionRef::latest(bucket, name))?
+                .find_version_or_marker(&VersionRef::latest(bucket, name))?
                 .is_none()
         {
             self.txn.remove(key);
@@ -132,7 +134,7 @@ impl Context<'_> {
         &self,
         bucket: &BucketName,
         name: &ObjectName,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         self.replaced_entry(bucket, name)?.map_or(Ok(()), |entry| {
             self.check_entry_unlocked(bucket, name, entry)
         })
@@ -143,7 +145,7 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
         entry: HistoryEntry,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let VersionOrMarker::Version(version) = self.txn.locate_entry(bucket, name, entry)? else {
             return Ok(());
         };
@@ -156,13 +158,13 @@ impl Context<'_> {
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
-    ) -> Result<(u64, VersionId), Refusal> {
+    ) -> Result<(u64, VersionId), CommandError> {
         if let Some(entry) = self.replaced_entry(bucket, name)? {
-            self.release_entry(bucket, name, entry)?;
+            self.remove_history_entry(bucket, name, entry)?;
         }
 
         let mut number = self.next_version()?;
-        if self.has_level(WHOLE_COPIES) {
+        if self.has_feature_level(COPY_ORIGINS_LEVEL) {
             // The history may contain a mirror's copy from a cluster whose clock is ahead. The new
             // version must still get the highest number.
             number = self.txn.number_above_history(bucket, name, number)?;
@@ -183,19 +185,19 @@ impl Context<'_> {
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         if self.txn.versioning(bucket)? == Versioning::Off {
             return Ok(());
         }
 
-        let key = keys::object(bucket, name);
+        let key = keys::object_key(bucket, name);
         let (number, id) = self.begin_version(bucket, name)?;
         self.label_version(bucket, &key, id)?;
 
         if id == VersionId::Null {
-            self.txn.remove(keys::null_entry(bucket, name));
-            if self.has_level(WHOLE_COPIES) {
-                self.txn.put(keys::origin(&key), &number);
+            self.txn.remove(keys::null_version_number_key(bucket, name));
+            if self.has_feature_level(COPY_ORIGINS_LEVEL) {
+                self.txn.put(keys::origin_key(&key), &number);
             }
         }
         Ok(())
@@ -215,18 +217,19 @@ impl Context<'_> {
         if let Versioning::Locking(Some(default)) = self.txn.versioning(bucket)? {
             labels.lock.retention = Some(Retention {
                 mode: default.mode,
-                until_ms: self.end_of(default.period_ms).min(KEPT_MS),
+                until_ms: self.period_end_ms(default.period_ms).min(KEPT_MS),
             });
         }
-        self.txn.set(keys::labels(key), &labels)
+        self.txn
+            .put_or_remove_default(keys::labels_key(key), &labels)
     }
 
     /// Adds a delete marker to a name's history. Does nothing if versioning is off.
-    pub(crate) fn add_marker(
+    pub(crate) fn add_delete_marker(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
-    ) -> Result<VersionOutcome, Refusal> {
+    ) -> Result<VersionOutcome, CommandError> {
         if self.txn.versioning(bucket)? == Versioning::Off {
             return Ok(VersionOutcome::default());
         }
@@ -251,14 +254,14 @@ impl Context<'_> {
 
     /// Removes an entry from a name's history. A removed version can be restored during the
     /// bucket's undelete period.
-    pub(crate) fn release_entry(
+    pub(crate) fn remove_history_entry(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
         entry: HistoryEntry,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         if let VersionOrMarker::Version(version) = self.txn.locate_entry(bucket, name, entry)? {
-            let due_ms = self.end_of(self.bucket(bucket)?.rules.undelete_ms);
+            let due_ms = self.period_end_ms(self.bucket(bucket)?.rules.undelete_ms);
             self.txn.put(
                 version.key,
                 &TrashRecord {
@@ -268,7 +271,7 @@ impl Context<'_> {
                 },
             );
             self.txn.put(
-                keys::due(
+                keys::expiry_queue_key(
                     due_ms,
                     &Due::Trash(bucket.clone(), name.clone(), entry.number),
                 ),
@@ -283,7 +286,7 @@ impl Context<'_> {
         &self,
         bucket: &BucketName,
         retention: Option<Retention>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         if !matches!(self.txn.versioning(bucket)?, Versioning::Locking(_)) {
             return Err(RpcError::new(
                 ErrorCode::BadRequest,
@@ -309,29 +312,34 @@ impl Context<'_> {
         &mut self,
         written: &VersionRef,
         properties: Properties,
-    ) -> Result<VersionOutcome, Refusal> {
+    ) -> Result<VersionOutcome, CommandError> {
         let VersionRef { bucket, name, .. } = written;
-        let mut version = self.version(written)?;
+        let mut version = self.require_version(written)?;
         let Properties { tags, lock, parts } = properties;
         version.labels.tags = tags;
         version.labels.lock = ObjectLock {
             retention: lock.retention.or(version.labels.lock.retention),
             ..lock
         };
-        self.txn.set(keys::labels(&version.key), &version.labels)?;
-        self.txn.set(keys::layout(&version.key), &parts)?;
+        self.txn
+            .put_or_remove_default(keys::labels_key(&version.key), &version.labels)?;
+        self.txn
+            .put_or_remove_default(keys::part_layout_key(&version.key), &parts)?;
 
         let expiry = self.txn.expiry(&self.bucket(bucket)?, name, &version)?;
         Ok(VersionOutcome {
-            id: self.txn.shown_id(bucket, version.labels.id)?,
+            id: self.txn.reported_version_id(bucket, version.labels.id)?,
             is_marker: false,
             expiry,
         })
     }
 
-    pub(crate) fn version(&self, wanted: &VersionRef) -> Result<StoredVersion, Refusal> {
+    pub(crate) fn require_version(
+        &self,
+        wanted: &VersionRef,
+    ) -> Result<StoredVersion, CommandError> {
         self.bucket(&wanted.bucket)?;
-        match self.txn.locate(wanted)? {
+        match self.txn.find_version_or_marker(wanted)? {
             Some(VersionOrMarker::Version(version)) => Ok(version),
             _ => Err(RpcError::not_found(format!("object {wanted}")).into()),
         }
@@ -341,9 +349,9 @@ impl Context<'_> {
         &mut self,
         wanted: &VersionRef,
         change: VersionChange,
-    ) -> Result<VersionOutcome, Refusal> {
+    ) -> Result<VersionOutcome, CommandError> {
         let bucket = &wanted.bucket;
-        let found = self.version(wanted);
+        let found = self.require_version(wanted);
         let version = match change {
             VersionChange::Delete { condition, bypass } => {
                 return self.delete_version(wanted, condition, bypass);
@@ -380,9 +388,10 @@ impl Context<'_> {
             }
         };
 
-        self.txn.set(keys::labels(&version.key), &version.labels)?;
+        self.txn
+            .put_or_remove_default(keys::labels_key(&version.key), &version.labels)?;
         Ok(VersionOutcome {
-            id: self.txn.shown_id(bucket, version.labels.id)?,
+            id: self.txn.reported_version_id(bucket, version.labels.id)?,
             ..VersionOutcome::default()
         })
     }
@@ -392,16 +401,18 @@ impl Context<'_> {
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         if let Some(VersionOrMarker::Version(StoredVersion {
             key,
             record,
             entry: Some(entry),
             ..
-        })) = self.txn.locate(&VersionRef::latest(bucket, name))?
+        })) = self
+            .txn
+            .find_version_or_marker(&VersionRef::latest(bucket, name))?
         {
-            self.link(bucket, name, &record)?;
-            self.move_attributes(&key, Some(&keys::object(bucket, name)))?;
+            self.insert_current_object(bucket, name, &record)?;
+            self.move_attributes(&key, Some(&keys::object_key(bucket, name)))?;
             self.drop_version(bucket, name, entry.number)?;
         }
         Ok(())
@@ -412,11 +423,11 @@ impl Context<'_> {
         wanted: &VersionRef,
         condition: Condition,
         bypass: bool,
-    ) -> Result<VersionOutcome, Refusal> {
+    ) -> Result<VersionOutcome, CommandError> {
         let VersionRef { bucket, name, .. } = wanted;
         let record = self.bucket(bucket)?;
         let history = self.txn.bucket_history(bucket)?;
-        let found = self.txn.locate(wanted)?;
+        let found = self.txn.find_version_or_marker(wanted)?;
         let is_marker = matches!(found, Some(VersionOrMarker::Marker(_)));
 
         match (found, wanted.version) {
@@ -427,19 +438,19 @@ impl Context<'_> {
                 check_condition(bucket, name, None, condition)?;
                 self.check_replaced_entry(bucket, name)?;
                 self.check_history_quota(bucket, 0)?;
-                return self.add_marker(bucket, name);
+                return self.add_delete_marker(bucket, name);
             }
             (None, _) => return Err(RpcError::not_found(format!("object {wanted}")).into()),
             (Some(VersionOrMarker::Marker(entry)), _) => {
                 check_condition(bucket, name, None, condition)?;
-                self.release_entry(bucket, name, entry)?;
+                self.remove_history_entry(bucket, name, entry)?;
             }
             (Some(VersionOrMarker::Version(version)), _) => {
                 check_condition(bucket, name, Some(&version.record), condition)?;
                 version.check_unlocked(&record, name, self.now_ms, bypass)?;
                 match version.entry {
-                    Some(entry) => self.release_entry(bucket, name, entry)?,
-                    None => self.unlink(
+                    Some(entry) => self.remove_history_entry(bucket, name, entry)?,
+                    None => self.remove_current_object(
                         bucket,
                         name,
                         version.record,

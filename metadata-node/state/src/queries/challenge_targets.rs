@@ -79,8 +79,8 @@ impl State {
             ChunkId(id)
         });
 
-        let after = crate::keys::below(&keys::chunk(pool, &start));
-        let prefix = keys::chunks(pool);
+        let after = crate::keys::preceding_key(&keys::chunk_key(pool, &start));
+        let prefix = keys::pool_chunks_prefix(pool);
         let page = self.store.scan(&prefix, Some(&after), 1)?;
         let Some((key, _)) = page.first() else {
             return Ok(None);
@@ -112,12 +112,15 @@ impl State {
             return Ok(None);
         };
 
-        let Some(bytes) = self.store.get(&keys::chunk(pool, &chunk))? else {
+        let Some(bytes) = self.store.get(&keys::chunk_key(pool, &chunk))? else {
             return Ok(None);
         };
         let record: ChunkRecord = decode(&bytes)?;
         if record.condemned.is_some()
-            || self.store.get(&keys::ticket(disk, pool, &chunk))?.is_some()
+            || self
+                .store
+                .get(&keys::ticket_key(disk, pool, &chunk))?
+                .is_some()
         {
             return Ok(None);
         }

@@ -34,7 +34,7 @@ impl State {
         topology: &Topology,
         listing: &VersionListing,
     ) -> Result<QueryReply, QueryError> {
-        let QueryReply::Versions(entries, more) = self.versions(topology, listing)? else {
+        let QueryReply::Versions(entries, more) = self.list_versions(topology, listing)? else {
             return Err(RpcError::internal("a listing has another reply").into());
         };
 
@@ -66,7 +66,7 @@ impl State {
             ..VersionRef::latest(bucket, &name)
         };
 
-        Ok(match txn.locate(&wanted)? {
+        Ok(match txn.find_version_or_marker(&wanted)? {
             None => None,
             Some(VersionOrMarker::Marker(marker)) => Some(VersionRecord {
                 name,
@@ -84,13 +84,15 @@ impl State {
                 ),
                 content: Some(VersionContent {
                     chunk_size: self.stored_file(&version.record.file)?.record.chunk_size,
-                    attributes: txn.get(&keys::attributes(&version.key))?,
+                    attributes: txn.get(&keys::attributes_key(&version.key))?,
                     object: version.record,
                 }),
                 properties: Properties {
                     tags: version.labels.tags,
                     lock: version.labels.lock,
-                    parts: txn.get(&keys::layout(&version.key))?.unwrap_or_default(),
+                    parts: txn
+                        .get(&keys::part_layout_key(&version.key))?
+                        .unwrap_or_default(),
                 },
             }),
         })
@@ -117,7 +119,7 @@ impl State {
         &self,
         cursor: &Cursor,
     ) -> Result<(Vec<FileId>, Option<Cursor>), StoreError> {
-        let (pairs, next) = self.page_at(keys::FILES, cursor)?;
+        let (pairs, next) = self.page_at(keys::FILES_PREFIX, cursor)?;
 
         let mut files = Vec::new();
         for (key, value) in &pairs {

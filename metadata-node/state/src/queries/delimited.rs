@@ -5,11 +5,11 @@ use wmall_proto::file::{ListEntry, common_prefix};
 use wmall_proto::rpc::QueryReply;
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
-use super::{MAX_LISTING, QueryError, object_entry};
+use super::{MAX_ITEMS_PER_PAGE, QueryError, object_entry};
 use crate::{State, keys};
 
 /// Number of keys read after a seek. It doubles for as long as the keys are plain objects.
-const FIRST_STEP: usize = 2;
+const INITIAL_KEYS_PER_SCAN: usize = 2;
 
 impl State {
     pub(super) fn list_delimited(
@@ -27,18 +27,18 @@ impl State {
         }
         self.bucket(bucket)?;
 
-        let limit = limit.clamp(1, MAX_LISTING) as usize;
-        let base = keys::objects(bucket);
+        let limit = limit.clamp(1, MAX_ITEMS_PER_PAGE) as usize;
+        let base = keys::bucket_objects_prefix(bucket);
         let start = [&base, prefix.as_bytes()].concat();
         let key_after = |name: &ObjectName| match common_prefix(name.as_str(), prefix, delimiter) {
             // UTF-8 never contains 0xff, so this key sorts after every name with the prefix.
             Some(common) => [&base, common.as_bytes(), &[0xff]].concat(),
-            None => keys::object(bucket, name),
+            None => keys::object_key(bucket, name),
         };
 
         let mut entries = Vec::new();
         let mut cursor = after.map(key_after);
-        let mut step = FIRST_STEP;
+        let mut step = INITIAL_KEYS_PER_SCAN;
         while entries.len() <= limit {
             let pairs = self.store.scan(
                 &start,
@@ -53,7 +53,7 @@ impl State {
             for pair in &pairs {
                 entries.push(ListEntry::of(object_entry(&base, pair)?, prefix, delimiter));
                 if matches!(entries.last(), Some(ListEntry::Prefix { .. })) {
-                    step = FIRST_STEP;
+                    step = INITIAL_KEYS_PER_SCAN;
                     break;
                 }
             }

@@ -20,7 +20,7 @@ use crate::{State, keys};
 
 impl State {
     /// Returns a function that grades chunks as they are now.
-    fn grader(
+    fn chunk_grader(
         &self,
         unavailable: &UnavailableDisks,
     ) -> Result<impl FnMut(PoolId, &ChunkId) -> Option<Grade> + use<>, StoreError> {
@@ -34,7 +34,7 @@ impl State {
             let (group, row) = topology.row_of(pool, chunk)?;
             let mut pieces = rows
                 .entry(group)
-                .or_insert_with(|| places.row_facts(row))
+                .or_insert_with(|| places.piece_states(row))
                 .clone();
             let missing = ticketed.get(&group).and_then(|chunks| chunks.get(chunk));
             for slot in missing.into_iter().flatten() {
@@ -56,15 +56,15 @@ impl State {
     ) -> Result<(), StoreError> {
         let store = &*self.store;
         let txn = Txn::new(store);
-        let mut grade_of = self.grader(unavailable)?;
+        let mut grade_of = self.chunk_grader(unavailable)?;
         let mut visit = |name: Option<(BucketName, ObjectName)>, id: FileId| {
-            let Some(StoredFile { mut record, lists }) = txn.get(&keys::file(&id))? else {
+            let Some(StoredFile { mut record, lists }) = txn.get(&keys::file_key(&id))? else {
                 return Ok(());
             };
 
             // A copy in another bucket's pool does not endanger this object.
             if let Some((bucket, _)) = name.as_ref().filter(|_| record.pools.len() > 1)
-                && let Some(bucket) = txn.get::<Bucket>(&keys::bucket(bucket))?
+                && let Some(bucket) = txn.get::<Bucket>(&keys::bucket_key(bucket))?
             {
                 let page = FilePage {
                     id,
@@ -78,7 +78,7 @@ impl State {
             let mut worst = None;
             for list in lists {
                 for id in txn
-                    .get::<Vec<ChunkId>>(&keys::list(list))?
+                    .get::<Vec<ChunkId>>(&keys::chunk_list_key(list))?
                     .unwrap_or_default()
                 {
                     let grades = record.pools.iter().filter_map(|pool| grade_of(*pool, &id));
@@ -92,24 +92,29 @@ impl State {
             Ok(())
         };
 
-        for_each_pair(store, keys::OBJECTS, |key, value| {
-            let Some(bucket) = keys::bucket_in(key) else {
+        for_each_pair(store, keys::OBJECTS_PREFIX, |key, value| {
+            let Some(bucket) = keys::parse_bucket_name(key) else {
                 return Ok(());
             };
-            let entry = object_entry(&keys::objects(&bucket), &(key.into(), value.into()))?;
+            let entry = object_entry(
+                &keys::bucket_objects_prefix(&bucket),
+                &(key.into(), value.into()),
+            )?;
             visit(Some((bucket, entry.name)), entry.record.file)
         })?;
 
-        for_each_pair(store, keys::TRASH, |key, value| {
+        for_each_pair(store, keys::TRASH_PREFIX, |key, value| {
             let name = keys::parse_trash(key).map(|(bucket, name, _)| (bucket, name));
             visit(name, decode::<TrashRecord>(value)?.object.file)
         })?;
 
-        for_each_pair(store, keys::FILES, |key, value| match key.last_chunk() {
-            Some(id) if decode::<StoredFile>(value)?.record.pin != Pin::None => {
-                visit(None, FileId(*id))
+        for_each_pair(store, keys::FILES_PREFIX, |key, value| {
+            match key.last_chunk() {
+                Some(id) if decode::<StoredFile>(value)?.record.pin != Pin::None => {
+                    visit(None, FileId(*id))
+                }
+                _ => Ok(()),
             }
-            _ => Ok(()),
         })
     }
 }

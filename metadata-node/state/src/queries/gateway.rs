@@ -10,13 +10,13 @@ use wmall_proto::rpc::batch::ResolvedObject;
 use wmall_proto::sharing::{Document, Permission, Right, Sharing};
 use wmall_proto::{BucketName, NodeName, ObjectName, RpcError};
 
-use super::{MAX_LISTING, QueryError};
+use super::{MAX_ITEMS_PER_PAGE, QueryError};
 use crate::commands::access_keys::StoredKey;
 use crate::commands::multipart::StoredMultipart;
 use crate::txn::{Txn, decode};
 use crate::{State, keys};
 
-fn values<T: bincode::Decode<()>>(pairs: &[Pair]) -> Result<Vec<T>, StoreError> {
+fn decode_values<T: bincode::Decode<()>>(pairs: &[Pair]) -> Result<Vec<T>, StoreError> {
     pairs.iter().map(|(_, value)| decode(value)).collect()
 }
 
@@ -27,7 +27,7 @@ impl State {
         name: &ObjectName,
     ) -> Result<Option<Attributes>, StoreError> {
         self.store
-            .get(&keys::attributes(&keys::object(bucket, name)))?
+            .get(&keys::attributes_key(&keys::object_key(bucket, name)))?
             .as_deref()
             .map(decode)
             .transpose()
@@ -94,16 +94,16 @@ impl State {
 
     /// Returns whether a bucket is marked public and no public access block overrides the mark.
     pub(super) fn counts_as_public(&self, bucket: &BucketName) -> Result<bool, StoreError> {
-        Ok(self.store.get(&keys::public(bucket))?.is_some()
+        Ok(self.store.get(&keys::public_bucket_key(bucket))?.is_some()
             && !self
-                .sharing(bucket)?
+                .sharing_settings(bucket)?
                 .block
                 .is_some_and(|block| block.ignores_public))
     }
 
-    pub(super) fn sharing(&self, bucket: &BucketName) -> Result<Sharing, StoreError> {
+    pub(super) fn sharing_settings(&self, bucket: &BucketName) -> Result<Sharing, StoreError> {
         Ok(Txn::new(&*self.store)
-            .get(&keys::sharing(bucket))?
+            .get(&keys::sharing_key(bucket))?
             .unwrap_or_default())
     }
 
@@ -117,7 +117,7 @@ impl State {
             return Ok(Vec::new());
         }
 
-        let Sharing { mut rights, block } = self.sharing(bucket)?;
+        let Sharing { mut rights, block } = self.sharing_settings(bucket)?;
         rights.retain(|right| {
             right
                 .user
@@ -145,7 +145,7 @@ impl State {
         ))
     }
 
-    pub(super) fn document(
+    pub(super) fn bucket_document(
         &self,
         bucket: &BucketName,
         kind: Document,
@@ -153,7 +153,7 @@ impl State {
         self.bucket(bucket)?;
         Ok(QueryReply::Document(
             Txn::new(&*self.store)
-                .get(&keys::document(bucket, kind))?
+                .get(&keys::document_key(bucket, kind))?
                 .flatten(),
         ))
     }
@@ -165,26 +165,26 @@ impl State {
         number: u32,
     ) -> Result<QueryReply, QueryError> {
         let txn = Txn::new(&*self.store);
-        StoredMultipart::if_open(
-            txn.get(&keys::multipart(id))?,
+        StoredMultipart::require_unfinished(
+            txn.get(&keys::multipart_key(id))?,
             &self.bucket(bucket)?,
             name,
             id,
         )?;
 
         let part: Part = txn
-            .get(&keys::multipart_part(id, number))?
+            .get(&keys::multipart_part_key(id, number))?
             .ok_or_else(|| RpcError::not_found(format!("part {number}")))?;
         self.file_page(&part.file, 0).map(QueryReply::File)
     }
 
     pub(super) fn access_keys(&self, after: Option<&KeyId>) -> Result<QueryReply, QueryError> {
-        let (pairs, more) = self.page(
-            keys::ACCESS_KEYS,
-            after.map(keys::access_key).as_deref(),
-            MAX_LISTING,
+        let (pairs, more) = self.scan_page(
+            keys::ACCESS_KEYS_PREFIX,
+            after.map(keys::access_key_record_key).as_deref(),
+            MAX_ITEMS_PER_PAGE,
         )?;
-        let stored: Vec<StoredKey> = values(&pairs)?;
+        let stored: Vec<StoredKey> = decode_values(&pairs)?;
         Ok(QueryReply::Keys(
             stored.into_iter().map(|(key, ..)| key).collect(),
             more,
@@ -192,30 +192,31 @@ impl State {
     }
 
     pub(super) fn imported_keys(&self, after: Option<&KeyId>) -> Result<QueryReply, QueryError> {
-        let (pairs, _) = self.page(
-            keys::IMPORTED_KEYS,
-            after.map(keys::imported_key).as_deref(),
-            MAX_LISTING,
+        let (pairs, _) = self.scan_page(
+            keys::IMPORTED_KEYS_PREFIX,
+            after.map(keys::imported_key_record_key).as_deref(),
+            MAX_ITEMS_PER_PAGE,
         )?;
         Ok(QueryReply::ImportedKeys(
-            values::<ImportedKey>(&pairs)?
+            decode_values::<ImportedKey>(&pairs)?
                 .into_iter()
                 .map(|key| key.name)
                 .collect(),
         ))
     }
 
-    pub(super) fn multiparts(
+    pub(super) fn list_multipart_uploads(
         &self,
         bucket: &BucketName,
         prefix: &str,
         after: Option<&Multipart>,
     ) -> Result<QueryReply, QueryError> {
         let made_at = self.bucket(bucket)?.made_at;
-        let start = [&keys::multiparts_of(made_at), prefix.as_bytes()].concat();
-        let after = after.map(|upload| keys::listed_multipart(made_at, &upload.name, &upload.id));
-        let (pairs, more) = self.page(&start, after.as_deref(), MAX_LISTING)?;
-        Ok(QueryReply::Multiparts(values(&pairs)?, more))
+        let start = [&keys::bucket_multiparts_prefix(made_at), prefix.as_bytes()].concat();
+        let after =
+            after.map(|upload| keys::multipart_listing_key(made_at, &upload.name, &upload.id));
+        let (pairs, more) = self.scan_page(&start, after.as_deref(), MAX_ITEMS_PER_PAGE)?;
+        Ok(QueryReply::Multiparts(decode_values(&pairs)?, more))
     }
 
     pub(super) fn multipart_parts(
@@ -227,17 +228,21 @@ impl State {
     ) -> Result<QueryReply, QueryError> {
         let found = self
             .store
-            .get(&keys::multipart(id))?
+            .get(&keys::multipart_key(id))?
             .as_deref()
             .map(decode)
             .transpose()?;
-        let upload = StoredMultipart::if_open(found, &self.bucket(bucket)?, name, id)?;
+        let upload = StoredMultipart::require_unfinished(found, &self.bucket(bucket)?, name, id)?;
 
-        let (pairs, more) = self.page(
-            &keys::parts_of(id),
-            Some(&keys::multipart_part(id, after)),
+        let (pairs, more) = self.scan_page(
+            &keys::multipart_parts_prefix(id),
+            Some(&keys::multipart_part_key(id, after)),
             limit,
         )?;
-        Ok(QueryReply::Parts(upload.attributes, values(&pairs)?, more))
+        Ok(QueryReply::Parts(
+            upload.attributes,
+            decode_values(&pairs)?,
+            more,
+        ))
     }
 }

@@ -95,8 +95,12 @@ impl State {
                     .first()
                     .and_then(|d| topology.disks.get(d))
                     .map(|d| d.node.clone());
-                let without = count_grades(&topology, &parts, &with_disks(unavailable, &disks));
-                Ok(view(
+                let without = count_grades(
+                    &topology,
+                    &parts,
+                    &with_more_unavailable_disks(unavailable, &disks),
+                );
+                Ok(grades_view(
                     count_grades(&topology, &parts, unavailable),
                     without,
                     lost,
@@ -107,7 +111,7 @@ impl State {
             }
             GradesOf::Pool(pool) => {
                 let (topology, parts) = self.group_tickets(|key, _| key.0 == *pool)?;
-                Ok(worst_loss(&topology, &parts, unavailable))
+                Ok(grades_with_worst_node_loss(&topology, &parts, unavailable))
             }
             GradesOf::Group(pool, pg) => {
                 let rows = topology.pools.get(pool).map_or(0, |t| t.rows.len());
@@ -118,13 +122,13 @@ impl State {
                     ));
                 }
                 let (topology, parts) = self.group_tickets(|key, _| key == (*pool, *pg))?;
-                Ok(worst_loss(&topology, &parts, unavailable))
+                Ok(grades_with_worst_node_loss(&topology, &parts, unavailable))
             }
             GradesOf::File { id, first } => {
                 let page = self.file_page(id, *first)?;
                 let (topology, parts) =
                     self.group_tickets_of_chunks(&page.record.pools, &page.chunks)?;
-                Ok(worst_loss(&topology, &parts, unavailable))
+                Ok(grades_with_worst_node_loss(&topology, &parts, unavailable))
             }
         }
     }
@@ -141,7 +145,7 @@ impl State {
             self.group_tickets(|key, _| key.0 == pool && numbers.contains(&key.1.0))?;
         let each = parts
             .chunks(1)
-            .map(|part| worst_loss(&topology, part, unavailable));
+            .map(|part| grades_with_worst_node_loss(&topology, part, unavailable));
         Ok(QueryReply::Groups(each.collect()))
     }
 
@@ -217,7 +221,7 @@ impl State {
     pub(super) fn ticketed_slots(&self, derived: &Derived) -> Result<TicketedSlots, StoreError> {
         let topology = &derived.topology;
         let mut ticketed = TicketedSlots::new();
-        for_each_pair(&*self.store, keys::TICKETS, |key, value| {
+        for_each_pair(&*self.store, keys::TICKETS_PREFIX, |key, value| {
             let Some((disk, pool, chunk)) = keys::parse_ticket(key) else {
                 return Ok(());
             };
@@ -257,7 +261,10 @@ fn disks_of(topology: &Topology, node: &NodeName) -> BTreeSet<DiskId> {
         .collect()
 }
 
-fn with_disks(unavailable: &UnavailableDisks, disks: &BTreeSet<DiskId>) -> UnavailableDisks {
+fn with_more_unavailable_disks(
+    unavailable: &UnavailableDisks,
+    disks: &BTreeSet<DiskId>,
+) -> UnavailableDisks {
     unavailable.iter().chain(disks).copied().collect()
 }
 
@@ -285,13 +292,13 @@ fn group_facts(
     Some(GroupFacts {
         scheme: table.pool.scheme,
         rule_kept: places.satisfies_zone_rule(row),
-        row: places.row_facts(row),
+        row: places.piece_states(row),
         chunks: part.chunks,
         ticketed: part.ticketed.clone(),
     })
 }
 
-fn view(now: GradeCounts, without: GradeCounts, lost: Option<NodeName>) -> GradesView {
+fn grades_view(now: GradeCounts, without: GradeCounts, lost: Option<NodeName>) -> GradesView {
     GradesView {
         now,
         without,
@@ -302,7 +309,7 @@ fn view(now: GradeCounts, without: GradeCounts, lost: Option<NodeName>) -> Grade
 
 /// Returns the current grades, and the grades after the worst loss of a single node. The worst loss leaves
 /// the most chunks lost or unavailable, then the most in danger.
-fn worst_loss(
+fn grades_with_worst_node_loss(
     topology: &Topology,
     parts: &[GroupTickets],
     unavailable: &UnavailableDisks,
@@ -311,7 +318,7 @@ fn worst_loss(
     let row = |part: &GroupTickets| topology.row(part.key);
     let badness = |c: &GradeCounts| (c.lost + c.unavailable, c.danger, c.warning);
 
-    let mut worst = view(now, now, None);
+    let mut worst = grades_view(now, now, None);
     for node in topology.nodes.keys() {
         let disks = disks_of(topology, node);
         if disks.iter().all(|d| unavailable.contains(d)) {
@@ -327,12 +334,16 @@ fn worst_loss(
         }
 
         let before = count_grades(topology, groups_on_node.iter().copied(), unavailable);
-        let mut without = count_grades(topology, groups_on_node, &with_disks(unavailable, &disks));
+        let mut without = count_grades(
+            topology,
+            groups_on_node,
+            &with_more_unavailable_disks(unavailable, &disks),
+        );
         Grade::ALL
             .into_iter()
             .for_each(|g| without.add(g, now.get(g).saturating_sub(before.get(g))));
         if badness(&without) > badness(&worst.without) {
-            worst = view(now, without, Some(node.clone()));
+            worst = grades_view(now, without, Some(node.clone()));
         }
     }
     worst

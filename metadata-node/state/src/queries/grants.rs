@@ -14,13 +14,13 @@ use crate::txn::decode;
 use crate::{State, keys};
 
 /// Maximum number of a file's buckets that are searched.
-const MAX_BUCKETS: usize = 256;
+const MAX_BUCKETS_SEARCHED: usize = 256;
 
 impl State {
     fn grant_policy(&self) -> Result<Option<GrantPolicy>, StoreError> {
         Ok(self
             .store
-            .get(keys::GRANTS)?
+            .get(keys::GRANT_POLICY_KEY)?
             .as_deref()
             .map(decode::<GrantPolicy>)
             .transpose()?
@@ -42,7 +42,7 @@ impl State {
     pub fn is_indexing(&self) -> Result<bool, StoreError> {
         Ok(self
             .store
-            .get(keys::GRANTS)?
+            .get(keys::GRANT_POLICY_KEY)?
             .as_deref()
             .map(decode::<GrantPolicy>)
             .transpose()?
@@ -80,12 +80,12 @@ impl State {
         let publishes = |bucket: &BucketName| {
             Ok(self.counts_as_public(bucket)? && self.refers_to_file(bucket, kind, file)?)
         };
-        Ok(!self.is_access_held()? && self.any_bucket(file, publishes)?)
+        Ok(!self.is_access_held()? && self.any_referring_bucket(file, publishes)?)
     }
 
     /// Returns whether a gateway's caller has [rights](Self::rights) in a bucket that refers to the file.
     pub fn is_shared(&self, file: &FileId, user: Option<&NodeName>) -> Result<bool, StoreError> {
-        self.any_bucket(file, |bucket| Ok(!self.rights(bucket, user)?.is_empty()))
+        self.any_referring_bucket(file, |bucket| Ok(!self.rights(bucket, user)?.is_empty()))
     }
 
     /// Like [`Self::is_readable`], but removed versions and removed files do not count.
@@ -100,7 +100,7 @@ impl State {
                 (Some(bucket), ..) => has(bucket)?,
                 // A file that a rebuild derived from a chunk has neither a pin nor a name.
                 (None, Pin::Held, _) | (None, Pin::None, 0) => true,
-                (None, ..) => self.any_bucket(&file.id, has)?,
+                (None, ..) => self.any_referring_bucket(&file.id, has)?,
             };
             if is_current {
                 return Ok(true);
@@ -117,22 +117,27 @@ impl State {
         kind: &str,
         file: &FileId,
     ) -> Result<bool, StoreError> {
-        let prefix = [&keys::references_in(file, bucket), kind.as_bytes()].concat();
+        let prefix = [
+            &keys::file_references_in_bucket_prefix(file, bucket),
+            kind.as_bytes(),
+        ]
+        .concat();
         Ok(!self.store.scan(&prefix, None, 1)?.is_empty())
     }
 
     /// Returns whether one of the buckets that refer to the file meets a condition.
-    fn any_bucket(
+    fn any_referring_bucket(
         &self,
         file: &FileId,
         condition: impl Fn(&BucketName) -> Result<bool, StoreError>,
     ) -> Result<bool, StoreError> {
-        let prefix = keys::references(file);
+        let prefix = keys::file_references_prefix(file);
         let mut after = None::<Vec<u8>>;
 
-        for _ in 0..MAX_BUCKETS {
+        for _ in 0..MAX_BUCKETS_SEARCHED {
             let next = self.store.scan(&prefix, after.as_deref(), 1)?.pop();
-            let Some(bucket) = next.and_then(|(key, _)| keys::bucket_in(&key[prefix.len() - 1..]))
+            let Some(bucket) =
+                next.and_then(|(key, _)| keys::parse_bucket_name(&key[prefix.len() - 1..]))
             else {
                 break;
             };
@@ -165,7 +170,7 @@ impl State {
             {
                 let ids = self
                     .store
-                    .get(&keys::list(*list))?
+                    .get(&keys::chunk_list_key(*list))?
                     .as_deref()
                     .map(decode::<Vec<ChunkId>>)
                     .transpose()?;
@@ -181,7 +186,7 @@ impl State {
     pub fn are_lost(&self, chunks: &[ChunkId]) -> Result<bool, StoreError> {
         let rebuilt_at = self
             .store
-            .get(keys::REBUILT_AT)?
+            .get(keys::REBUILD_INDEX_KEY)?
             .as_deref()
             .map(decode::<u64>)
             .transpose()?;
@@ -190,7 +195,7 @@ impl State {
             for chunk in chunks {
                 let record = self
                     .store
-                    .get(&keys::chunk(*pool, chunk))?
+                    .get(&keys::chunk_key(*pool, chunk))?
                     .as_deref()
                     .map(decode::<ChunkRecord>)
                     .transpose()?;

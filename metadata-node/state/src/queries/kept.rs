@@ -10,7 +10,7 @@ use wmall_kv::StoreError;
 use wmall_proto::attributes::Part;
 use wmall_proto::chunk::ChunkRecord;
 use wmall_proto::file::{Pin, TrashRecord};
-use wmall_proto::insight::{KeptChunks, KeptFor};
+use wmall_proto::insight::{ChunkKeepReason, KeptChunks};
 use wmall_proto::pool::Bucket;
 use wmall_proto::versions::KEPT_MS;
 use wmall_proto::{ChunkId, FileId, PoolId};
@@ -23,25 +23,30 @@ use crate::{State, keys};
 
 /// Maximum number of files or chunks with several references that the scan tracks at once, which
 /// bounds its memory. Any others are treated as belonging to a current object.
-const MAX_SHARED: usize = 500_000;
+const MAX_TRACKED_SHARED_ITEMS: usize = 500_000;
 
 /// Why a file or chunk is still kept, and until when, in milliseconds since the Unix epoch.
-type Reference = (KeptFor, u64);
+type KeepReasonAndExpiry = (ChunkKeepReason, u64);
 
 /// The files or chunks for which the scan has seen some, but not all, references.
-struct SharedItems<K>(BTreeMap<K, (u64, Reference)>);
+struct SharedItems<K>(BTreeMap<K, (u64, KeepReasonAndExpiry)>);
 
 impl<K: Ord> SharedItems<K> {
     /// Counts one of an item's `total` references. After the last reference, returns why and until
     /// when the item is kept.
-    fn count(&mut self, item: K, total: u64, reference: Reference) -> Option<Reference> {
+    fn count_reference(
+        &mut self,
+        item: K,
+        total: u64,
+        reference: KeepReasonAndExpiry,
+    ) -> Option<KeepReasonAndExpiry> {
         let (seen, earlier) = self.0.remove(&item).unwrap_or((0, reference));
         let combined = (earlier.0.min(reference.0), earlier.1.max(reference.1));
         if seen + 1 >= total {
             return Some(combined);
         }
 
-        if self.0.len() < MAX_SHARED {
+        if self.0.len() < MAX_TRACKED_SHARED_ITEMS {
             self.0.insert(item, (seen + 1, combined));
         }
         None
@@ -56,13 +61,13 @@ struct KeptChunkScan<'a> {
 }
 
 impl KeptChunkScan<'_> {
-    fn visit_file(&mut self, id: FileId, reference: Reference) -> Result<(), StoreError> {
-        let Some(StoredFile { record, lists }) = self.txn.get(&keys::file(&id))? else {
+    fn visit_file(&mut self, id: FileId, reference: KeepReasonAndExpiry) -> Result<(), StoreError> {
+        let Some(StoredFile { record, lists }) = self.txn.get(&keys::file_key(&id))? else {
             return Ok(());
         };
 
         let total = record.references + u64::from(record.pin != Pin::None);
-        if let Some(reference) = self.files.count(id, total, reference) {
+        if let Some(reference) = self.files.count_reference(id, total, reference) {
             for list in lists {
                 self.visit_list(list, &record.pools, reference)?;
             }
@@ -74,9 +79,12 @@ impl KeptChunkScan<'_> {
         &mut self,
         list: u64,
         pools: &[PoolId],
-        reference: Reference,
+        reference: KeepReasonAndExpiry,
     ) -> Result<(), StoreError> {
-        let ids: Vec<ChunkId> = self.txn.get(&keys::list(list))?.unwrap_or_default();
+        let ids: Vec<ChunkId> = self
+            .txn
+            .get(&keys::chunk_list_key(list))?
+            .unwrap_or_default();
         for pool in pools {
             for id in &ids {
                 self.visit_chunk(*pool, *id, reference)?;
@@ -89,11 +97,12 @@ impl KeptChunkScan<'_> {
         &mut self,
         pool: PoolId,
         id: ChunkId,
-        reference: Reference,
+        reference: KeepReasonAndExpiry,
     ) -> Result<(), StoreError> {
-        if let Some(record) = self.txn.get::<ChunkRecord>(&keys::chunk(pool, &id))?
+        if let Some(record) = self.txn.get::<ChunkRecord>(&keys::chunk_key(pool, &id))?
             && let Some((reason, until_ms)) =
-                self.chunks.count((pool, id), record.references, reference)
+                self.chunks
+                    .count_reference((pool, id), record.references, reference)
         {
             let kept = self.found.entry((pool, reason)).or_default();
             kept.bytes += u64::from(record.length);
@@ -108,7 +117,7 @@ impl State {
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn all_buckets(&self) -> Result<Vec<Bucket>, StoreError> {
-        let mut all: Vec<Bucket> = Txn::new(&*self.store).values(keys::BUCKETS)?;
+        let mut all: Vec<Bucket> = Txn::new(&*self.store).values(keys::BUCKETS_PREFIX)?;
         all.retain(|bucket| !bucket.removing);
         Ok(all)
     }
@@ -129,19 +138,19 @@ impl State {
         // starting with the stage nearest to deletion avoids counting it twice.
         for_each_pair(
             store,
-            keys::CONDEMNED,
+            keys::CONDEMNED_CHUNKS_PREFIX,
             |key, _| match keys::parse_condemned(key) {
                 Some((since_ms, pool, id)) => {
-                    scan.visit_chunk(pool, id, (KeptFor::Deletion, since_ms))
+                    scan.visit_chunk(pool, id, (ChunkKeepReason::Deletion, since_ms))
                 }
                 None => Ok(()),
             },
         )?;
 
-        let released = (KeptFor::Deletion, self.clock().now_ms);
+        let released = (ChunkKeepReason::Deletion, self.clock().now_ms);
         for_each_pair(
             store,
-            keys::RELEASES,
+            keys::RELEASE_QUEUE_PREFIX,
             |key, value| match keys::parse_release(key) {
                 Some(list) => {
                     scan.visit_list(list, &decode::<QueuedRelease>(value)?.pools, released)
@@ -150,27 +159,36 @@ impl State {
             },
         )?;
 
-        for_each_pair(store, keys::TRASH, |_, value| {
+        for_each_pair(store, keys::TRASH_PREFIX, |_, value| {
             let TrashRecord { object, due_ms, .. } = decode(value)?;
             let reason = if due_ms < KEPT_MS {
-                KeptFor::Undelete
+                ChunkKeepReason::Undelete
             } else {
-                KeptFor::OldVersion
+                ChunkKeepReason::OldVersion
             };
             scan.visit_file(object.file, (reason, due_ms))
         })?;
 
-        for_each_pair(store, keys::DUE, |key, _| match keys::parse_due(key) {
-            Some((due_ms, Due::Pin(file))) => scan.visit_file(file, (KeptFor::Undelete, due_ms)),
-            Some((due_ms, Due::Multipart(upload))) => {
-                for_each_pair(store, &keys::parts_of(&upload), |_, value| {
-                    scan.visit_file(decode::<Part>(value)?.file, (KeptFor::Upload, due_ms))
-                })
-            }
-            _ => Ok(()),
-        })?;
+        for_each_pair(
+            store,
+            keys::EXPIRY_QUEUE_PREFIX,
+            |key, _| match keys::parse_expiry_queue_key(key) {
+                Some((due_ms, Due::Pin(file))) => {
+                    scan.visit_file(file, (ChunkKeepReason::Undelete, due_ms))
+                }
+                Some((due_ms, Due::Multipart(upload))) => {
+                    for_each_pair(store, &keys::multipart_parts_prefix(&upload), |_, value| {
+                        scan.visit_file(
+                            decode::<Part>(value)?.file,
+                            (ChunkKeepReason::Upload, due_ms),
+                        )
+                    })
+                }
+                _ => Ok(()),
+            },
+        )?;
 
-        for_each_pair(store, keys::UPLOAD_PARTS, |key, value| {
+        for_each_pair(store, keys::UPLOAD_PARTS_PREFIX, |key, value| {
             let Some((upload, pool, _)) = keys::parse_upload_part(key) else {
                 return Ok(());
             };
@@ -178,7 +196,7 @@ impl State {
             scan.visit_list(
                 decode::<StagedPart>(value)?.list,
                 &[pool],
-                (KeptFor::Upload, fenced_ms),
+                (ChunkKeepReason::Upload, fenced_ms),
             )
         })?;
 

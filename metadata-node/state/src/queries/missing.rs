@@ -14,11 +14,11 @@ use wmall_proto::pg::PgKey;
 use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, DiskId, Topology};
 
-use crate::apply::groups_of;
+use crate::apply::placement_groups_of_disk;
 use crate::derived::Derived;
-use crate::keys::below;
+use crate::keys::preceding_key;
 use crate::queries::places::DiskLocations;
-use crate::queries::{UnavailableDisks, piece_bytes};
+use crate::queries::{UnavailableDisks, estimate_piece_bytes};
 use crate::txn::decode;
 use crate::{State, keys};
 
@@ -112,18 +112,18 @@ impl State {
         let dirty = row.dirty_at[usize::from(slot)].is_some();
         let (prefix, key) = match dirty {
             true => (
-                keys::chunks(pool),
-                Box::new(move |chunk: &ChunkId| keys::chunk(pool, chunk)) as KeyOf,
+                keys::pool_chunks_prefix(pool),
+                Box::new(move |chunk: &ChunkId| keys::chunk_key(pool, chunk)) as ChunkKeyFn,
             ),
             false => (
-                keys::tickets_of(disk),
-                Box::new(move |chunk: &ChunkId| keys::ticket(disk, pool, chunk)) as KeyOf,
+                keys::disk_tickets_prefix(disk),
+                Box::new(move |chunk: &ChunkId| keys::ticket_key(disk, pool, chunk)) as ChunkKeyFn,
             ),
         };
 
         // Scans exclude their start key, so start just below the group's lowest key.
         let within = after.filter(|a| (a.pool, a.chunk) >= (pool, low));
-        let mut from = within.map_or_else(|| below(&key(&low)), |a| key(&a.chunk));
+        let mut from = within.map_or_else(|| preceding_key(&key(&low)), |a| key(&a.chunk));
         loop {
             let page = self.store.scan(&prefix, Some(&from), PIECES_PER_PAGE)?;
             for (found, value) in &page {
@@ -166,7 +166,7 @@ impl State {
 }
 
 /// Maps a chunk ID to the database key of its chunk record or its repair ticket.
-type KeyOf = Box<dyn Fn(&ChunkId) -> Vec<u8>>;
+type ChunkKeyFn = Box<dyn Fn(&ChunkId) -> Vec<u8>>;
 
 /// Selects the placement groups that a disk should backfill next: those that can tolerate the fewest further
 /// losses. Groups that cannot be read at the moment come last. The result is sorted by key.
@@ -180,7 +180,7 @@ fn most_urgent_groups(
     let exclude: BTreeSet<&PgKey> = exclude.iter().collect();
     let places = DiskLocations::new(topology, unavailable);
 
-    let mut candidates: Vec<(usize, PgKey, u64)> = groups_of(topology, disk)
+    let mut candidates: Vec<(usize, PgKey, u64)> = placement_groups_of_disk(topology, disk)
         .into_iter()
         .filter(|group| !exclude.contains(group))
         .filter_map(|group| {
@@ -207,7 +207,7 @@ fn most_urgent_groups(
         }
         groups.push(group);
         pieces += more;
-        bytes = bytes.saturating_add(piece_bytes(derived, group.0, more));
+        bytes = bytes.saturating_add(estimate_piece_bytes(derived, group.0, more));
     }
 
     groups.sort_unstable();
@@ -244,7 +244,7 @@ fn tolerable_losses(
     // If the disk's slot is not dirty, the chunks to backfill are those with repair tickets. The
     // disk lacks them, so do not count its slot as a live piece.
     let ticketed = own.filter(|slot| row.dirty_at[*slot].is_none());
-    let facts = places.row_facts(row);
+    let facts = places.piece_states(row);
     let live = |slot: &usize| facts[*slot].state == PieceState::Live && Some(*slot) != ticketed;
     let has_available_source = |slot: &usize| {
         row.sources[*slot]

@@ -47,7 +47,7 @@ pub use missing::Listing;
 pub use upkeep::{DueMove, DuePage, RuleKind};
 
 /// Maximum number of items in one page of a listing.
-const MAX_LISTING: u32 = 1000;
+const MAX_ITEMS_PER_PAGE: u32 = 1000;
 
 /// Error returned by a query.
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +66,7 @@ pub type UnavailableDisks = BTreeSet<DiskId>;
 
 /// Estimates the size in bytes of `pieces` pieces of a pool. Uses the pool's average piece size, since chunks
 /// are spread evenly by hash.
-pub(crate) fn piece_bytes(derived: &Derived, pool: PoolId, pieces: u64) -> u64 {
+pub(crate) fn estimate_piece_bytes(derived: &Derived, pool: PoolId, pieces: u64) -> u64 {
     let Some(table) = derived.topology.pools.get(&pool) else {
         return 0;
     };
@@ -96,7 +96,7 @@ fn object_entry(base: &[u8], (key, value): &Pair) -> Result<ObjectEntry, StoreEr
     })
 }
 
-fn tokens(derived: &Derived, of_gateways: bool) -> QueryReply {
+fn list_join_tokens(derived: &Derived, of_gateways: bool) -> QueryReply {
     let tokens = derived
         .join_tokens
         .values()
@@ -116,7 +116,7 @@ impl State {
             Query::RulePlan(bucket, rule, cursor) => self.plan_rule(bucket, rule, cursor),
             Query::Groups { pool, first } => self.grades_of_groups(*pool, *first, unavailable),
             Query::Grades(of) => self.grades_of(of, unavailable).map(QueryReply::Grades),
-            _ => self.answer(query, unavailable),
+            _ => self.answer_under_read_lock(query, unavailable),
         };
 
         if let Err(QueryError::Store(error)) = &answer {
@@ -125,7 +125,7 @@ impl State {
         answer
     }
 
-    fn answer(
+    fn answer_under_read_lock(
         &self,
         query: &Query,
         unavailable: &UnavailableDisks,
@@ -170,7 +170,7 @@ impl State {
                 bucket,
                 prefix,
                 after,
-            } => self.multiparts(bucket, prefix, after.as_ref()),
+            } => self.list_multipart_uploads(bucket, prefix, after.as_ref()),
             Query::Parts {
                 bucket,
                 upload,
@@ -179,7 +179,7 @@ impl State {
             } => self.multipart_parts(bucket, upload, *after, *limit),
             Query::Buckets { after, limit } => self.buckets(after.as_ref(), *limit),
             // Clients that cannot encrypt send this query before they upload anything.
-            Query::Bucket(name) if self.store.get(&keys::keyring(name))?.is_some() => {
+            Query::Bucket(name) if self.store.get(&keys::keyring_key(name))?.is_some() => {
                 let reason = format!("bucket {name} is sealed, which this client does not support");
                 Err(RpcError::new(wmall_proto::ErrorCode::Unsupported, reason)
                     .hint("upgrade the client")
@@ -189,7 +189,7 @@ impl State {
             Query::Keyring(name) => {
                 let keyring = self
                     .store
-                    .get(&keys::keyring(name))?
+                    .get(&keys::keyring_key(name))?
                     .as_deref()
                     .map(decode)
                     .transpose()?;
@@ -201,20 +201,20 @@ impl State {
                 prefix,
                 after,
                 limit,
-            } => self.trash(bucket, prefix, after.as_ref(), *limit),
-            Query::Tokens => Ok(tokens(&derived, false)),
-            Query::GatewayTokens => Ok(tokens(&derived, true)),
-            Query::Versions(listing) => self.versions(&derived.topology, listing),
+            } => self.list_noncurrent_versions(bucket, prefix, after.as_ref(), *limit),
+            Query::Tokens => Ok(list_join_tokens(&derived, false)),
+            Query::GatewayTokens => Ok(list_join_tokens(&derived, true)),
+            Query::Versions(listing) => self.list_versions(&derived.topology, listing),
             Query::Versioning(bucket) => self.versioning(bucket),
             Query::Sharing(bucket) => self
                 .bucket(bucket)
-                .and(Ok(QueryReply::Sharing(self.sharing(bucket)?))),
-            Query::Document(bucket, kind) => self.document(bucket, *kind),
+                .and(Ok(QueryReply::Sharing(self.sharing_settings(bucket)?))),
+            Query::Document(bucket, kind) => self.bucket_document(bucket, *kind),
             Query::Permits(bucket, ..) => self.bucket(bucket).map(|_| QueryReply::WouldSucceed),
             Query::PartFile(bucket, upload, number) => self.part_file(bucket, upload, *number),
             Query::Users { after, limit } => {
-                let after = after.as_ref().map(keys::user);
-                let (pairs, more) = self.page(keys::USERS, after.as_deref(), *limit)?;
+                let after = after.as_ref().map(keys::user_key);
+                let (pairs, more) = self.scan_page(keys::USERS_PREFIX, after.as_deref(), *limit)?;
                 let users = pairs
                     .iter()
                     .map(|(_, value)| decode(value))
@@ -222,8 +222,9 @@ impl State {
                 Ok(QueryReply::Users { users, more })
             }
             Query::Audit { first, limit } => {
-                let after = first.checked_sub(1).map(keys::audit_record);
-                let (pairs, more) = self.page(keys::AUDIT_RECORDS, after.as_deref(), *limit)?;
+                let after = first.checked_sub(1).map(keys::audit_record_key);
+                let (pairs, more) =
+                    self.scan_page(keys::AUDIT_RECORDS_PREFIX, after.as_deref(), *limit)?;
                 let lines = pairs
                     .iter()
                     .map(|(_, value)| decode(value))
@@ -238,7 +239,7 @@ impl State {
             Query::VersionRecords(listing) => self.version_records(&derived.topology, listing),
             Query::MirrorCoverage(bucket) => self.mirror_coverage(&derived.counters, bucket),
             Query::RemovedFiles(cursor) => self.removed_files(cursor),
-            Query::Lifecycle(bucket) => self.lifecycle(bucket).map(QueryReply::Lifecycle),
+            Query::Lifecycle(bucket) => self.lifecycle_rules(bucket).map(QueryReply::Lifecycle),
             Query::ImportedKeys(after) => self.imported_keys(after.as_ref()),
             Query::AccessHeld => Ok(QueryReply::AccessHeld(self.is_access_held()?)),
             Query::Enforcement => Ok(QueryReply::Enforcement(self.enforcement()?)),
@@ -280,9 +281,9 @@ impl State {
         limit: u32,
         is_wanted: fn(&EventKind) -> bool,
     ) -> Result<QueryReply, QueryError> {
-        let mut after = first.checked_sub(1).map(keys::event);
+        let mut after = first.checked_sub(1).map(keys::event_key);
         loop {
-            let (mut pairs, more) = self.page(keys::EVENTS, after.as_deref(), limit)?;
+            let (mut pairs, more) = self.scan_page(keys::EVENTS_PREFIX, after.as_deref(), limit)?;
             let mut events: Vec<Event> = pairs
                 .iter()
                 .map(|(_, value)| decode(value))
@@ -297,21 +298,21 @@ impl State {
     }
 
     fn stored_file(&self, id: &FileId) -> Result<StoredFile, QueryError> {
-        let stored = self.store.get(&keys::file(id))?;
+        let stored = self.store.get(&keys::file_key(id))?;
         let bytes = stored.ok_or_else(|| RpcError::not_found(format!("file {id}")))?;
         Ok(decode(&bytes)?)
     }
 
     /// Returns a file's record, and its chunk IDs from index `first` to the end of that chunk list.
     pub fn file_page(&self, id: &FileId, first: u64) -> Result<FilePage, QueryError> {
-        const CHUNKS: u64 = MAX_CHUNKS_PER_COMMIT as u64;
+        const CHUNKS_PER_LIST: u64 = MAX_CHUNKS_PER_COMMIT as u64;
 
         let StoredFile { record, lists } = self.stored_file(id)?;
-        let list = usize::try_from(first / CHUNKS)
+        let list = usize::try_from(first / CHUNKS_PER_LIST)
             .ok()
             .and_then(|page| lists.get(page));
         let stored = list
-            .map(|list| self.store.get(&keys::list(*list)))
+            .map(|list| self.store.get(&keys::chunk_list_key(*list)))
             .transpose()?
             .flatten();
         let mut chunks: Vec<ChunkId> = stored.map(|b| decode(&b)).transpose()?.unwrap_or_default();
@@ -319,10 +320,10 @@ impl State {
         // The stored list ends with a manifest block, which is not one of the file's chunks.
         let in_list = record
             .chunk_count()
-            .saturating_sub(first / CHUNKS * CHUNKS)
-            .min(CHUNKS);
+            .saturating_sub(first / CHUNKS_PER_LIST * CHUNKS_PER_LIST)
+            .min(CHUNKS_PER_LIST);
         chunks.truncate(in_list as usize);
-        chunks.drain(..((first % CHUNKS) as usize).min(chunks.len()));
+        chunks.drain(..((first % CHUNKS_PER_LIST) as usize).min(chunks.len()));
 
         Ok(FilePage {
             id: *id,
@@ -334,7 +335,7 @@ impl State {
 
     fn object(&self, bucket: &BucketName, name: &ObjectName) -> Result<QueryReply, QueryError> {
         let settings = self.bucket(bucket)?;
-        let stored = self.store.get(&keys::object(bucket, name))?;
+        let stored = self.store.get(&keys::object_key(bucket, name))?;
         let missing = || RpcError::not_found(format!("object {bucket}/{name}"));
         let record: ObjectRecord = decode(&stored.ok_or_else(missing)?)?;
 
@@ -345,7 +346,7 @@ impl State {
     }
 
     fn bucket(&self, name: &BucketName) -> Result<Bucket, QueryError> {
-        let stored = self.store.get(&keys::bucket(name))?;
+        let stored = self.store.get(&keys::bucket_key(name))?;
         let missing = || {
             RpcError::new(
                 ErrorCode::NotFound,
@@ -364,10 +365,11 @@ impl State {
     /// follow, because the caller resumes from its last bucket.
     fn buckets(&self, after: Option<&BucketName>, limit: u32) -> Result<QueryReply, QueryError> {
         let mut buckets = Vec::<Bucket>::new();
-        let mut after = after.map(keys::bucket);
-        let wanted = limit.clamp(1, MAX_LISTING) as usize;
+        let mut after = after.map(keys::bucket_key);
+        let wanted = limit.clamp(1, MAX_ITEMS_PER_PAGE) as usize;
         loop {
-            let (pairs, mut more) = self.page(keys::BUCKETS, after.as_deref(), limit)?;
+            let (pairs, mut more) =
+                self.scan_page(keys::BUCKETS_PREFIX, after.as_deref(), limit)?;
             for (_, value) in &pairs {
                 let bucket: Bucket = decode(value)?;
                 buckets.extend(Some(bucket).filter(|b| !b.removing));
@@ -384,13 +386,13 @@ impl State {
 
     /// Returns up to `limit` pairs whose keys have the prefix `start` and sort after `after`, and whether
     /// more follow.
-    fn page(
+    fn scan_page(
         &self,
         start: &[u8],
         after: Option<&[u8]>,
         limit: u32,
     ) -> Result<(Vec<Pair>, bool), StoreError> {
-        let limit = limit.clamp(1, MAX_LISTING) as usize;
+        let limit = limit.clamp(1, MAX_ITEMS_PER_PAGE) as usize;
         let mut pairs = self.store.scan(start, after, limit + 1)?;
         let more = pairs.len() > limit;
         pairs.truncate(limit);
@@ -404,7 +406,7 @@ impl State {
         cursor: &Cursor,
     ) -> Result<(Vec<Pair>, Option<Cursor>), StoreError> {
         let after = Some(&cursor.0[..]).filter(|after| !after.is_empty());
-        let (pairs, more) = self.page(table, after, MAX_LISTING)?;
+        let (pairs, more) = self.scan_page(table, after, MAX_ITEMS_PER_PAGE)?;
 
         let last = pairs.last().filter(|_| more);
         let next = last.map(|(key, _)| Cursor(key.clone()));
@@ -419,12 +421,12 @@ impl State {
         limit: u32,
     ) -> Result<QueryReply, QueryError> {
         self.bucket(bucket)?;
-        let base = keys::objects(bucket);
+        let base = keys::bucket_objects_prefix(bucket);
         let mut start = base.clone();
         start.extend_from_slice(prefix.as_bytes());
-        let after = after.map(|name| keys::object(bucket, name));
+        let after = after.map(|name| keys::object_key(bucket, name));
 
-        let (pairs, more) = self.page(&start, after.as_deref(), limit)?;
+        let (pairs, more) = self.scan_page(&start, after.as_deref(), limit)?;
         let entries = pairs
             .iter()
             .map(|pair| object_entry(&base, pair))
@@ -432,7 +434,7 @@ impl State {
         Ok(QueryReply::Objects { entries, more })
     }
 
-    fn trash(
+    fn list_noncurrent_versions(
         &self,
         bucket: &BucketName,
         prefix: &str,
@@ -440,11 +442,11 @@ impl State {
         limit: u32,
     ) -> Result<QueryReply, QueryError> {
         self.bucket(bucket)?;
-        let mut start = keys::trash_of(bucket);
+        let mut start = keys::bucket_trash_prefix(bucket);
         start.extend_from_slice(prefix.as_bytes());
-        let after = after.map(|(name, version)| keys::trash(bucket, name, *version));
+        let after = after.map(|(name, version)| keys::trash_key(bucket, name, *version));
 
-        let (pairs, more) = self.page(&start, after.as_deref(), limit)?;
+        let (pairs, more) = self.scan_page(&start, after.as_deref(), limit)?;
         let mut entries = Vec::with_capacity(pairs.len());
         for (key, value) in pairs {
             let damaged = || StoreError("the key of a noncurrent version is corrupt".into());
@@ -491,7 +493,7 @@ impl State {
         };
 
         let places = DiskLocations::new(topology, unavailable);
-        let mut facts = places.row_facts(row);
+        let mut facts = places.piece_states(row);
         let mut pieces = Vec::new();
         for (slot, fact) in facts.iter_mut().enumerate() {
             // While a slot moves, the source counts for chunks committed before the move, and the new disk
@@ -503,7 +505,7 @@ impl State {
                 .map(|s| s.disk);
             let own = row.slots[slot];
             for disk in [Some(own), source.map(|s| s.disk)].into_iter().flatten() {
-                if self.store.get(&keys::ticket(disk, pool, id))?.is_some() {
+                if self.store.get(&keys::ticket_key(disk, pool, id))?.is_some() {
                     fact.state = PieceState::Missing;
                 }
             }
@@ -553,7 +555,7 @@ impl State {
             let scheme = table.pool.scheme;
             for (number, row) in table.rows.iter().enumerate() {
                 let key = (pool, PgId(number as u32));
-                let facts = places.row_facts(row);
+                let facts = places.piece_states(row);
                 let slot = |(slot, fact): (usize, &PieceFact)| SlotFact {
                     disk: row.slots[slot],
                     sources: row.sources[slot].iter().map(|s| s.disk).collect(),
@@ -565,7 +567,7 @@ impl State {
                     key,
                     row_version: row.version,
                     needed: scheme.needed(),
-                    slot_bytes: piece_bytes(
+                    slot_bytes: estimate_piece_bytes(
                         &derived,
                         pool,
                         derived.groups.get(&key).copied().unwrap_or(0),
@@ -600,7 +602,7 @@ impl State {
             {
                 let missing = derived.tickets.get(&(*disk, group)).copied().unwrap_or(0);
                 all.entry(*disk).or_default()[class] +=
-                    piece_bytes(&derived, pool, chunks.saturating_sub(missing.into()));
+                    estimate_piece_bytes(&derived, pool, chunks.saturating_sub(missing.into()));
             }
         }
         all

@@ -64,12 +64,12 @@ impl DiskLocations {
         }
     }
 
-    fn of(&self, disk: DiskId) -> Option<DiskLocation> {
+    fn location_of(&self, disk: DiskId) -> Option<DiskLocation> {
         self.disks.get(disk.0 as usize).copied().flatten()
     }
 
     fn state(&self, disk: DiskId) -> PieceState {
-        self.of(disk)
+        self.location_of(disk)
             .map_or(PieceState::Missing, |place| place.state)
     }
 
@@ -78,7 +78,7 @@ impl DiskLocations {
     ///
     /// A moving slot gets the worse of the states of its trusted source and its new disk, because chunks
     /// committed since the move started are only on the new disk.
-    pub(crate) fn row_facts(&self, row: &PgRow) -> Vec<PieceFact> {
+    pub(crate) fn piece_states(&self, row: &PgRow) -> Vec<PieceFact> {
         let worse = |a: PieceState, b: PieceState| match (a, b) {
             (PieceState::Live, other) | (other, PieceState::Live) => other,
             (PieceState::Suspect, other) | (other, PieceState::Suspect) => other,
@@ -106,7 +106,7 @@ impl DiskLocations {
         let places: Vec<_> = row
             .slots
             .iter()
-            .filter_map(|disk| self.of(*disk)?.at)
+            .filter_map(|disk| self.location_of(*disk)?.at)
             .collect();
         ZoneRule::new(places.len(), self.zones).keeps_places(&places)
     }

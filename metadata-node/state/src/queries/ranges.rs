@@ -61,8 +61,8 @@ impl State {
             .is_some_and(|n| *n > 0);
         let mut sum = RangeSum::default();
         let mut listed = Vec::new();
-        let prefix = keys::chunks(range.pool);
-        let mut after = crate::keys::below(&keys::chunk(range.pool, &range.low));
+        let prefix = keys::pool_chunks_prefix(range.pool);
+        let mut after = crate::keys::preceding_key(&keys::chunk_key(range.pool, &range.low));
 
         'pages: loop {
             let page = self.store.scan(&prefix, Some(&after), RECORDS_PER_SCAN)?;
@@ -80,7 +80,7 @@ impl State {
                 if ticketed
                     && self
                         .store
-                        .get(&keys::ticket(claim.disk, range.pool, &id))?
+                        .get(&keys::ticket_key(claim.disk, range.pool, &id))?
                         .is_some()
                 {
                     continue;

@@ -19,9 +19,11 @@ use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::QueryReply;
 use wmall_proto::{BucketName, FileId, ObjectName, PoolId};
 
-use super::{MAX_LISTING, QueryError, object_entry};
+use super::{MAX_ITEMS_PER_PAGE, QueryError, object_entry};
 use crate::command::{Due, Item};
-use crate::file_pools::{check_destination, placement, space_in, unneeded_pools};
+use crate::file_pools::{
+    check_destination, disk_bytes_in_pools, load_pool_by_bucket, unneeded_pools,
+};
 use crate::history::HistoryEntry;
 use crate::lists::StoredFile;
 use crate::txn::{Txn, decode};
@@ -91,42 +93,51 @@ fn shared_prefix(rules: &[LifecycleRule]) -> &str {
 impl State {
     /// Returns the jobs that move objects, oldest first.
     pub fn move_jobs(&self) -> Result<Vec<MoveJob>, StoreError> {
-        Txn::new(&*self.store).values(keys::MOVES)
+        Txn::new(&*self.store).values(keys::MOVE_JOBS_PREFIX)
     }
 
     /// Returns the mirrors that have reported.
     pub fn mirrors(&self) -> Result<Vec<MirrorStatus>, StoreError> {
         Ok(Txn::new(&*self.store)
-            .values::<Vec<_>>(keys::MIRRORS)?
+            .values::<Vec<_>>(keys::MIRRORS_PREFIX)?
             .concat())
     }
 
     /// Returns the lifecycle rules of all buckets.
     pub fn lifecycles(&self) -> Result<Vec<(BucketName, Vec<LifecycleRule>)>, StoreError> {
-        let pairs = self.store.scan(keys::LIFECYCLES, None, usize::MAX)?;
+        let pairs = self
+            .store
+            .scan(keys::LIFECYCLE_RULES_PREFIX, None, usize::MAX)?;
         pairs
             .iter()
             .filter_map(|(key, value)| {
-                keys::bucket_in(&key[1..]).map(|bucket| Ok((bucket, decode(value)?)))
+                keys::parse_bucket_name(&key[1..]).map(|bucket| Ok((bucket, decode(value)?)))
             })
             .collect()
     }
 
-    pub(super) fn lifecycle(&self, bucket: &BucketName) -> Result<Vec<LifecycleRule>, QueryError> {
+    pub(super) fn lifecycle_rules(
+        &self,
+        bucket: &BucketName,
+    ) -> Result<Vec<LifecycleRule>, QueryError> {
         self.bucket(bucket)?;
-        Ok(Txn::new(&*self.store).rules(bucket)?)
+        Ok(Txn::new(&*self.store).lifecycle_rules(bucket)?)
     }
 
     /// Returns the usage samples with the space that moves and expiries have freed added back, so
     /// that they show the underlying growth.
     pub fn gross_samples(&self) -> Result<Vec<UsageSample>, StoreError> {
-        let freed = BTreeMap::from_iter(self.store.scan(keys::FREED, None, usize::MAX)?);
+        let freed = BTreeMap::from_iter(self.store.scan(
+            keys::FREED_BYTES_PREFIX,
+            None,
+            usize::MAX,
+        )?);
         let mut samples = self.samples();
         let mut sum = 0;
         for sample in &mut samples {
             sample.needed_bytes = sample.needed_bytes.saturating_add_signed(sum);
             sum += freed
-                .get(&keys::freed(sample.at_ms))
+                .get(&keys::freed_bytes_key(sample.at_ms))
                 .map_or(Ok(0), |value| decode::<i64>(value))?;
         }
         Ok(samples)
@@ -142,12 +153,12 @@ impl State {
         let name = &bucket.name;
         let mut pairs = Vec::new();
         for base in [
-            keys::multiparts_of(bucket.made_at),
-            keys::histories(name),
-            keys::objects(name),
-            keys::trash_of(name),
+            keys::bucket_multiparts_prefix(bucket.made_at),
+            keys::bucket_histories_prefix(name),
+            keys::bucket_objects_prefix(name),
+            keys::bucket_trash_prefix(name),
         ] {
-            let room = MAX_LISTING as usize - pairs.len();
+            let room = MAX_ITEMS_PER_PAGE as usize - pairs.len();
             if room > 0 && base.first() >= cursor.0.first() {
                 let after = Some(&cursor.0[..]).filter(|after| after.starts_with(&base));
                 pairs.extend(
@@ -159,14 +170,14 @@ impl State {
 
         let mut versions = Vec::with_capacity(pairs.len());
         for pair @ (key, value) in &pairs {
-            if key.starts_with(&keys::objects(name)) {
-                let entry = object_entry(&keys::objects(name), pair)?;
+            if key.starts_with(&keys::bucket_objects_prefix(name)) {
+                let entry = object_entry(&keys::bucket_objects_prefix(name), pair)?;
                 versions.push(ScannedItem {
                     name: entry.name,
                     item: Item::Current,
                     record: Some(entry.record),
                 });
-            } else if key.starts_with(&keys::multiparts_of(bucket.made_at)) {
+            } else if key.starts_with(&keys::bucket_multiparts_prefix(bucket.made_at)) {
                 let Multipart { name, id } = decode(value)?;
                 versions.push(ScannedItem {
                     name,
@@ -174,7 +185,7 @@ impl State {
                     record: None,
                 });
             } else if let Some((_, object, number)) = keys::parse_trash(key) {
-                if key.starts_with(&keys::trash_of(name)) {
+                if key.starts_with(&keys::bucket_trash_prefix(name)) {
                     versions.push(ScannedItem {
                         name: object,
                         item: Item::Numbered(number),
@@ -199,7 +210,7 @@ impl State {
             versions,
             pairs
                 .into_iter()
-                .nth(MAX_LISTING as usize - 1)
+                .nth(MAX_ITEMS_PER_PAGE as usize - 1)
                 .map(|(key, _)| Cursor(key)),
         ))
     }
@@ -209,7 +220,7 @@ impl State {
     /// `later` lists the destination pools of the rules whose minimum age is at least the current
     /// rule's. If a file with several names is already in another of those pools, this also returns
     /// `None`, so that two rules do not move the file back and forth.
-    fn due_move(
+    fn plan_file_move(
         &self,
         bucket: &Bucket,
         version: ScannedItem,
@@ -224,13 +235,13 @@ impl State {
             return Ok(None);
         };
         let Some(StoredFile { mut record, .. }) = txn
-            .get::<StoredFile>(&keys::file(&id))?
+            .get::<StoredFile>(&keys::file_key(&id))?
             .filter(|file| file.record.pools != [pool])
         else {
             return Ok(None);
         };
 
-        let mut placed = placement(&txn, &id)?;
+        let mut placed = load_pool_by_bucket(&txn, &id)?;
         let before = placed.insert(bucket.made_at, pool);
         let added = Vec::from_iter(Some(pool).filter(|pool| !record.pools.contains(pool)));
         record.pools.extend(&added);
@@ -254,8 +265,8 @@ impl State {
         let plan = MovePlan {
             objects: 1,
             bytes: record.size,
-            needed_bytes: space_in(&topology, &added, record.size),
-            released_bytes: space_in(&topology, &released, record.size),
+            needed_bytes: disk_bytes_in_pools(&topology, &added, record.size),
+            released_bytes: disk_bytes_in_pools(&topology, &released, record.size),
         };
         Ok((!is_settled).then(|| {
             (
@@ -297,7 +308,7 @@ impl State {
                 })
             {
                 page.moves
-                    .extend(self.due_move(&bucket, version, &request.to, &[])?);
+                    .extend(self.plan_file_move(&bucket, version, &request.to, &[])?);
             }
         }
         Ok(page)
@@ -335,7 +346,7 @@ impl State {
 
         let mut plan = RulePlan::default();
         for version in versions {
-            let Some(candidate) = txn.candidate(
+            let Some(candidate) = txn.lifecycle_candidate(
                 name,
                 std::slice::from_ref(rule),
                 &version.name,
@@ -359,11 +370,11 @@ impl State {
     }
 
     pub(super) fn removed_files(&self, cursor: &Cursor) -> Result<QueryReply, QueryError> {
-        let (pairs, next) = self.page_at(keys::DUE, cursor)?;
+        let (pairs, next) = self.page_at(keys::EXPIRY_QUEUE_PREFIX, cursor)?;
 
         let mut files = Vec::new();
         for (key, _) in &pairs {
-            if let Some((due_ms, Due::Pin(file))) = keys::parse_due(key) {
+            if let Some((due_ms, Due::Pin(file))) = keys::parse_expiry_queue_key(key) {
                 files.push((file, due_ms));
             }
         }
@@ -387,8 +398,8 @@ impl State {
 
         for (name, item) in items {
             if txn
-                .candidate(bucket, &[], name, *item)?
-                .is_some_and(|candidate| mirror.may_lack(&candidate))
+                .lifecycle_candidate(bucket, &[], name, *item)?
+                .is_some_and(|candidate| mirror.may_not_have_copied(&candidate))
             {
                 return Ok(Some(mirror.name));
             }
@@ -407,7 +418,7 @@ impl State {
     ) -> Result<DuePage, QueryError> {
         let bucket = self.bucket(name)?;
         let topology = self.topology();
-        let mut rules = self.lifecycle(name)?;
+        let mut rules = self.lifecycle_rules(name)?;
         rules.sort_by_key(|rule| (rule.age_ms(&bucket.rules), rule.objects.prefix.len()));
         let pool_of =
             |rule: &LifecycleRule| Some(topology.pool_named(&rule.destination()?.pool)?.id);
@@ -429,7 +440,9 @@ impl State {
         let keeps_expired = txn.versioning(name)?.is_enabled();
 
         for version in versions {
-            let Some(candidate) = txn.candidate(name, &rules, &version.name, version.item)? else {
+            let Some(candidate) =
+                txn.lifecycle_candidate(name, &rules, &version.name, version.item)?
+            else {
                 continue;
             };
 
@@ -437,7 +450,7 @@ impl State {
                 .size
                 .filter(|_| candidate.standing != Standing::Removed)
                 .unwrap_or(0);
-            let mut space = space_in(&topology, &[bucket.pool], size);
+            let mut space = disk_bytes_in_pools(&topology, &[bucket.pool], size);
             let frees = |rule: &&LifecycleRule| {
                 rule.destination().is_some() || !(keeps_expired && version.item == Item::Current)
             };
@@ -446,7 +459,7 @@ impl State {
                 else {
                     continue;
                 };
-                let after = space_in(&topology, pool_of(rule).as_slice(), size);
+                let after = disk_bytes_in_pools(&topology, pool_of(rule).as_slice(), size);
                 let delay_ms = if after == 0 {
                     bucket.rules.undelete_ms
                 } else {
@@ -482,7 +495,7 @@ impl State {
                     .filter_map(pool_of),
             );
             page.moves
-                .extend(self.due_move(&bucket, version, to, &later)?);
+                .extend(self.plan_file_move(&bucket, version, to, &later)?);
         }
         Ok(page)
     }

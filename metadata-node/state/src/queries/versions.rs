@@ -14,8 +14,8 @@ use wmall_proto::versions::{
 };
 use wmall_proto::{FileId, ObjectName, PoolName, RpcError, Topology};
 
-use super::{MAX_LISTING, QueryError, object_entry};
-use crate::file_pools::{placement, pool_to_read};
+use super::{MAX_ITEMS_PER_PAGE, QueryError, object_entry};
+use crate::file_pools::{load_pool_by_bucket, pool_to_read};
 use crate::history::{HistoryEntry, StoredVersion, VersionOrMarker};
 use crate::txn::{Txn, decode};
 use crate::{State, keys};
@@ -43,7 +43,7 @@ impl ScannedVersion {
 }
 
 /// Returns the pool to which the bucket has moved a file, unless that is the bucket's own pool.
-fn moved_to(
+fn moved_to_pool_name(
     txn: &Txn<'_>,
     topology: &Topology,
     bucket: &Bucket,
@@ -53,7 +53,7 @@ fn moved_to(
         return Ok(None);
     }
 
-    let pool = placement(txn, file)?
+    let pool = load_pool_by_bucket(txn, file)?
         .remove(&bucket.made_at)
         .filter(|pool| *pool != bucket.pool);
     Ok(pool
@@ -86,7 +86,7 @@ impl State {
         let bucket = self.bucket(&wanted.bucket)?;
         let txn = Txn::new(&*self.store);
         let version = match txn
-            .locate(wanted)?
+            .find_version_or_marker(wanted)?
             .ok_or_else(|| RpcError::not_found(format!("object {wanted}")))?
         {
             VersionOrMarker::Marker(entry) => return Ok(FoundVersion::Marker(entry.id)),
@@ -101,24 +101,24 @@ impl State {
             ..
         } = version;
         let parts = if with_parts {
-            txn.get(&keys::layout(&key))?.unwrap_or_default()
+            txn.get(&keys::part_layout_key(&key))?.unwrap_or_default()
         } else {
             Vec::new()
         };
         let info = VersionInfo {
-            id: txn.shown_id(&bucket.name, labels.id)?,
+            id: txn.reported_version_id(&bucket.name, labels.id)?,
             properties: Properties {
                 tags: labels.tags,
                 lock: labels.lock.with_bucket(&bucket.rules, &record),
                 parts,
             },
             expiry,
-            moved_to: moved_to(&txn, &derived.topology, &bucket, &record.file)?,
+            moved_to: moved_to_pool_name(&txn, &derived.topology, &bucket, &record.file)?,
         };
 
         let file = self.file_page(&record.file, 0)?;
         let pool = pool_to_read(&txn, &file, &bucket)?;
-        let attributes = txn.get(&keys::attributes(&key))?;
+        let attributes = txn.get(&keys::attributes_key(&key))?;
         Ok(FoundVersion::Object(
             Box::new(ResolvedObject {
                 record,
@@ -137,7 +137,7 @@ impl State {
         after: Option<&ListingPosition>,
         count: usize,
     ) -> Result<Vec<(ObjectName, ScannedVersion)>, StoreError> {
-        let base = keys::objects(&listing.bucket);
+        let base = keys::bucket_objects_prefix(&listing.bucket);
         let cursor = after.map(|after| [&base[..], &after.name].concat());
         let mut found = Vec::new();
         for pair in self.store.scan(
@@ -150,7 +150,7 @@ impl State {
         }
 
         if listing.with_history {
-            let base = keys::histories(&listing.bucket);
+            let base = keys::bucket_histories_prefix(&listing.bucket);
             let cursor = after.map(|after| {
                 [&base[..], &after.name, &[0], &(!after.number).to_be_bytes()].concat()
             });
@@ -171,14 +171,14 @@ impl State {
     }
 
     /// Lists versions. As in `delimited.rs`, the scan seeks past each common prefix.
-    pub(super) fn versions(
+    pub(super) fn list_versions(
         &self,
         topology: &Topology,
         listing: &VersionListing,
     ) -> Result<QueryReply, QueryError> {
         let bucket = self.bucket(&listing.bucket)?;
         let txn = Txn::new(&*self.store);
-        let limit = listing.limit.clamp(1, MAX_LISTING) as usize;
+        let limit = listing.limit.clamp(1, MAX_ITEMS_PER_PAGE) as usize;
 
         let mut entries = Vec::new();
         let mut after = None;
@@ -187,12 +187,12 @@ impl State {
                 None => 0,
                 Some(VersionId::Number(number)) => number,
                 Some(VersionId::Null) => txn
-                    .get(&keys::null_entry(&bucket.name, name))?
+                    .get(&keys::null_version_number_key(&bucket.name, name))?
                     .unwrap_or(u64::MAX),
             };
             after = Some(position_after(listing, name, number));
             entries.extend(
-                promoted_object(&txn, listing, name, number)?
+                unlisted_current_object(&txn, listing, name, number)?
                     .map(|record| {
                         listing_entry(
                             &txn,
@@ -246,7 +246,7 @@ impl State {
 /// Returns a name's current object if it is older than the last listed version, and so has yet to
 /// be listed. That happens when a caller deletes each listed page, which makes an older version
 /// current.
-fn promoted_object(
+fn unlisted_current_object(
     txn: &Txn<'_>,
     listing: &VersionListing,
     name: &ObjectName,
@@ -258,10 +258,10 @@ fn promoted_object(
         return Ok(None);
     }
 
-    let key = keys::object(&listing.bucket, name);
+    let key = keys::object_key(&listing.bucket, name);
     let position = match txn.labels(&key)?.id {
         VersionId::Number(current) => Some(current),
-        VersionId::Null => txn.get(&keys::null_entry(&listing.bucket, name))?,
+        VersionId::Null => txn.get(&keys::null_version_number_key(&listing.bucket, name))?,
     };
     if position.is_some_and(|current| current < number) {
         txn.get(&key)
@@ -280,7 +280,7 @@ fn listing_entry(
     let located = match scanned {
         ScannedVersion::Earlier(entry) => txn.locate_entry(&bucket.name, &name, entry)?,
         ScannedVersion::Current(record) => {
-            let key = keys::object(&bucket.name, &name);
+            let key = keys::object_key(&bucket.name, &name);
             VersionOrMarker::Version(StoredVersion {
                 labels: txn.labels(&key)?,
                 key,
@@ -292,7 +292,7 @@ fn listing_entry(
 
     Ok(match located {
         VersionOrMarker::Marker(marker) => {
-            let latest = txn.locate(&VersionRef::latest(&bucket.name, &name))?;
+            let latest = txn.find_version_or_marker(&VersionRef::latest(&bucket.name, &name))?;
             let is_latest = matches!(latest, Some(VersionOrMarker::Marker(latest)) if latest.number == marker.number);
             VersionEntry {
                 name,
@@ -311,10 +311,10 @@ fn listing_entry(
         }) => {
             let kind = VersionKind::Object {
                 etag: txn
-                    .get::<Attributes>(&keys::attributes(&key))?
+                    .get::<Attributes>(&keys::attributes_key(&key))?
                     .map(|attributes| attributes.etag),
                 lock: labels.lock.with_bucket(&bucket.rules, &record),
-                moved_to: moved_to(txn, topology, bucket, &record.file)?,
+                moved_to: moved_to_pool_name(txn, topology, bucket, &record.file)?,
                 record,
             };
             VersionEntry {

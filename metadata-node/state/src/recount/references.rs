@@ -12,7 +12,7 @@ use super::tally::Tally;
 const LISTS_PER_PAGE: u64 = 64;
 
 #[derive(Default)]
-pub(super) struct References {
+pub(super) struct ReferenceRecount {
     /// Compares each file's reference count with the objects, noncurrent versions and multipart
     /// parts that refer to it.
     pub(super) names: Tally<FileId>,
@@ -31,10 +31,10 @@ pub(super) struct References {
     unowned: BTreeMap<u64, Vec<ChunkId>>,
 }
 
-impl References {
+impl ReferenceRecount {
     /// Records that a file, a staged part or a pending release owns a list.
     pub(super) fn add_owner(&mut self, list: u64, length: u64, pools: &[PoolId]) {
-        self.lists.expect((list, length), 1);
+        self.lists.add_expected((list, length), 1);
 
         let known = self.pool_sets.iter().position(|set| set == pools);
         let set = known.unwrap_or(self.pool_sets.len());
@@ -53,7 +53,7 @@ impl References {
     }
 
     pub(super) fn add_list(&mut self, list: u64, ids: Vec<ChunkId>) {
-        self.lists.count((list, ids.len() as u64));
+        self.lists.add_observed((list, ids.len() as u64));
         match self
             .pools_of_lists
             .get(&(list / LISTS_PER_PAGE))
@@ -66,7 +66,8 @@ impl References {
 
     fn count_chunks(&mut self, set: usize, ids: &[ChunkId]) {
         for pool in &self.pool_sets[set] {
-            ids.iter().for_each(|id| self.chunks.count((*pool, *id)));
+            ids.iter()
+                .for_each(|id| self.chunks.add_observed((*pool, *id)));
         }
     }
 

@@ -26,11 +26,11 @@ impl<K> Default for Tally<K> {
 }
 
 impl<K: Ord + Encode> Tally<K> {
-    pub(super) fn expect(&mut self, key: K, count: u64) {
+    pub(super) fn add_expected(&mut self, key: K, count: u64) {
         self.add(key, count, 0);
     }
 
-    pub(super) fn count(&mut self, key: K) {
+    pub(super) fn add_observed(&mut self, key: K) {
         self.add(key, 0, 1);
     }
 
@@ -80,12 +80,12 @@ mod tests {
     fn misplaced_reference_is_found_at_any_size() {
         for keys in [10, MAX_TRACKED_KEYS + 10] {
             let mut tally = Tally::default();
-            (0..keys).for_each(|key| tally.expect(key, 1));
-            (0..keys).for_each(|key| tally.count(key));
+            (0..keys).for_each(|key| tally.add_expected(key, 1));
+            (0..keys).for_each(|key| tally.add_observed(key));
             assert!(tally.differences("key", usize::to_string).is_empty());
 
-            tally.expect(3, 1);
-            tally.count(4);
+            tally.add_expected(3, 1);
+            tally.add_observed(4);
             assert_eq!(
                 tally.differences("key", usize::to_string).len(),
                 if keys == 10 { 2 } else { 1 }

@@ -109,7 +109,7 @@ fn cached_responses_and_their_pages_expire() {
     let pages = |m: &Machine| {
         m.pairs()
             .keys()
-            .filter(|key| key.starts_with(keys::ANSWERS))
+            .filter(|key| key.starts_with(keys::CACHED_RESPONSES_PREFIX))
             .count()
     };
 

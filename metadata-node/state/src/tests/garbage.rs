@@ -433,14 +433,14 @@ fn fenced_upload_cannot_commit_and_loses_its_parts() {
     assert!(
         m.state
             .store
-            .get(&keys::upload_part(&upload(50), POOL, 0))
+            .get(&keys::upload_part_key(&upload(50), POOL, 0))
             .unwrap()
             .is_none()
     );
     assert!(
         m.state
             .store
-            .get(&keys::upload_part(&upload(70), POOL, 0))
+            .get(&keys::upload_part_key(&upload(70), POOL, 0))
             .unwrap()
             .is_some()
     );
@@ -465,7 +465,7 @@ fn fenced_upload_cannot_commit_and_loses_its_parts() {
     assert!(
         m.state
             .store
-            .scan(keys::PART_OWNERS, None, 9)
+            .scan(keys::PART_OWNERS_PREFIX, None, 9)
             .unwrap()
             .is_empty()
     );
@@ -761,7 +761,10 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
     for _ in 0..2 {
         m.run(import(1, object("old"))).unwrap();
     }
-    let stored = m.pairs().remove(&crate::keys::object(&b(), &name)).unwrap();
+    let stored = m
+        .pairs()
+        .remove(&crate::keys::object_key(&b(), &name))
+        .unwrap();
     assert_eq!(
         crate::txn::decode::<ObjectRecord>(&stored)
             .unwrap()

@@ -471,7 +471,7 @@ fn references_go_past_four_billion() {
         references: u64::from(u32::MAX),
         ..record
     };
-    let changes = Changes::from([(keys::chunk(POOL, &id(1)), Some(codec::encode(&record)))]);
+    let changes = Changes::from([(keys::chunk_key(POOL, &id(1)), Some(codec::encode(&record)))]);
     m.state.store.apply(&changes).unwrap();
 
     m.commit(

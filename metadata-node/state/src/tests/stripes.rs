@@ -164,7 +164,7 @@ fn digests_are_recounted_and_deleted_with_the_chunk() {
     };
 
     assert_eq!(audit(&m, b""), Vec::<String>::new());
-    assert_eq!(audit(&m, &keys::digests(RS, &id(1))).len(), 1);
+    assert_eq!(audit(&m, &keys::digests_key(RS, &id(1))).len(), 1);
 
     let Command::CommitFile { file, .. } = file(vec![shard_chunk(1, &[])], Ack::All) else {
         panic!()

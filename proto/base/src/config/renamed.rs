@@ -3,10 +3,10 @@
 
 use toml::{Table, Value};
 
-use crate::human::{show_ms, warn};
+use crate::human::{show_ms, warn_once};
 
 /// Each entry is the old key, the current key, and the old unit in milliseconds.
-const RENAMED: &[(&str, &str, u64)] = &[
+const RENAMED_KEYS: &[(&str, &str, u64)] = &[
     ("node_certificate_ms", "node_certificate_life", 1),
     ("user_certificate_ms", "user_certificate_life", 1),
     ("suspect_after_ms", "suspect_after", 1),
@@ -22,15 +22,15 @@ const RENAMED: &[(&str, &str, u64)] = &[
 
 /// Returns the current name of a dotted key.
 pub(super) fn current_key(key: &str) -> &str {
-    RENAMED
+    RENAMED_KEYS
         .iter()
         .find(|(old, ..)| *old == key)
         .map_or(key, |(_, new, _)| new)
 }
 
 /// Converts a dotted key and its value. A current key is returned unchanged.
-pub(super) fn convert(key: &str, value: Value) -> Result<(&str, Value), String> {
-    let Some((old, new, unit)) = RENAMED.iter().find(|(old, ..)| *old == key) else {
+pub(super) fn convert_deprecated_key(key: &str, value: Value) -> Result<(&str, Value), String> {
+    let Some((old, new, unit)) = RENAMED_KEYS.iter().find(|(old, ..)| *old == key) else {
         return Ok((key, value));
     };
 
@@ -42,7 +42,7 @@ pub(super) fn convert(key: &str, value: Value) -> Result<(&str, Value), String> 
     })?;
 
     let duration = show_ms(number.saturating_mul(*unit));
-    warn(format!(
+    warn_once(format!(
         "`{old}` is deprecated; write `{new} = \"{duration}\"`"
     ));
     Ok((new, duration.into()))
@@ -51,7 +51,7 @@ pub(super) fn convert(key: &str, value: Value) -> Result<(&str, Value), String> 
 /// Converts every old key of a file, and returns whether there was one.
 pub(super) fn convert_all(file: &mut Table) -> Result<bool, String> {
     let mut is_changed = false;
-    for (old, new, _) in RENAMED {
+    for (old, new, _) in RENAMED_KEYS {
         let (table, old_name, new_name) = match (old.split_once('.'), new.split_once('.')) {
             (Some((section, old)), Some((_, new))) => (
                 file.get_mut(section).and_then(Value::as_table_mut),
@@ -67,7 +67,7 @@ pub(super) fn convert_all(file: &mut Table) -> Result<bool, String> {
         };
 
         if table
-            .insert(new_name.into(), convert(old, value)?.1)
+            .insert(new_name.into(), convert_deprecated_key(old, value)?.1)
             .is_some()
         {
             return Err(format!(

@@ -750,7 +750,8 @@ fn cold_records_round_trip() {
     for (n, places) in (0..60).step_by(2).zip(places) {
         for (record, place) in records(n).iter().zip(places) {
             let length = record.payload_length();
-            let at = place.offset + (crate::format::RECORD_FIXED + record.meta.len() + 4) as u64;
+            let at = place.offset
+                + (crate::format::RECORD_FIXED_HEADER_BYTES + record.meta.len() + 4) as u64;
             let read_back = journal.read_vec(place.segment, at, length).unwrap();
             assert!(read_back == record.payload.concat(), "record {n}");
         }

@@ -43,7 +43,7 @@ pub struct LogLine {
 ///
 /// Before rewording an unnamed statement, set `name:` to its current code, so that the code stays
 /// stable.
-fn code_of(name: &str, text: &str) -> String {
+fn event_code(name: &str, text: &str) -> String {
     // The names that `tracing` generates contain a space.
     if !name.contains(' ') {
         return name.into();
@@ -67,7 +67,7 @@ pub(super) struct JsonLines {
 
 impl JsonLines {
     /// Formats one line, stamped with the current time.
-    pub(super) fn line(
+    pub(super) fn format_line(
         &self,
         metadata: &Metadata<'_>,
         name: &str,
@@ -89,7 +89,7 @@ impl JsonLines {
             role: self.role.clone(),
             node: self.node.clone(),
             source: metadata.target().to_string(),
-            code: code_of(name, &text),
+            code: event_code(name, &text),
             text,
             request: request.map(|id| id.to_string()),
             values,
@@ -124,7 +124,7 @@ where
         writeln!(
             writer,
             "{}",
-            self.line(event.metadata(), event.metadata().name(), request, values.0)
+            self.format_line(event.metadata(), event.metadata().name(), request, values.0)
         )
     }
 }
@@ -171,13 +171,16 @@ mod tests {
     #[test]
     fn event_code_is_the_name_or_snake_case_text() {
         assert_eq!(
-            code_of("event a.rs:1", "a segment was compacted away"),
+            event_code("event a.rs:1", "a segment was compacted away"),
             "a_segment_was_compacted_away"
         );
         assert_eq!(
-            code_of("log event", "`metadata` isn't  known; stopped"),
+            event_code("log event", "`metadata` isn't  known; stopped"),
             "metadata_isn_t_known_stopped"
         );
-        assert_eq!(code_of("an_old_code", "a reworded message"), "an_old_code");
+        assert_eq!(
+            event_code("an_old_code", "a reworded message"),
+            "an_old_code"
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! Rate-limits log lines per call site, so that one dead node cannot fill its peers' disks with logs.
 //!
-//! A call site may log a burst of [`BURST`] lines, then one per second. The number of suppressed lines is
+//! A call site may log a burst of [`MAX_BURST_LINES`] lines, then one per second. The number of suppressed lines is
 //! reported before the next line that passes. Debug and trace lines are enabled on purpose, so they are never
 //! suppressed.
 
@@ -20,23 +20,23 @@ use tracing_subscriber::layer::{Context, Filter};
 use super::json::JsonLines;
 
 /// Maximum number of lines that one call site may log in a burst.
-const BURST: u32 = 10;
+const MAX_BURST_LINES: u32 = 10;
 /// Minimum interval between lines from one call site, once it has used up its burst.
 const REFILL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The token bucket of one call site.
 #[derive(Debug)]
-struct CallSite {
+struct CallSiteTokenBucket {
     tokens: u32,
     /// Time up to which tokens have been credited.
     refilled_at: Instant,
     suppressed: u64,
 }
 
-impl CallSite {
+impl CallSiteTokenBucket {
     fn new(now: Instant) -> Self {
         Self {
-            tokens: BURST,
+            tokens: MAX_BURST_LINES,
             refilled_at: now,
             suppressed: 0,
         }
@@ -44,14 +44,14 @@ impl CallSite {
 
     /// Decides whether a line may be logged at `now`. If so, returns the number of lines suppressed before
     /// it.
-    fn admit(&mut self, now: Instant) -> Option<u64> {
+    fn admit_line(&mut self, now: Instant) -> Option<u64> {
         let refills =
             now.saturating_duration_since(self.refilled_at).as_secs() / REFILL_INTERVAL.as_secs();
         self.tokens = self
             .tokens
-            .saturating_add(refills.min(u64::from(BURST)) as u32)
-            .min(BURST);
-        self.refilled_at = if self.tokens == BURST {
+            .saturating_add(refills.min(u64::from(MAX_BURST_LINES)) as u32)
+            .min(MAX_BURST_LINES);
+        self.refilled_at = if self.tokens == MAX_BURST_LINES {
             now
         } else {
             self.refilled_at + REFILL_INTERVAL * refills as u32
@@ -71,7 +71,7 @@ impl CallSite {
 pub(super) struct LogRateLimiter {
     /// `None` if the log format is human-readable text.
     json: Option<JsonLines>,
-    call_sites: Mutex<HashMap<Identifier, CallSite>>,
+    call_sites: Mutex<HashMap<Identifier, CallSiteTokenBucket>>,
 }
 
 impl LogRateLimiter {
@@ -99,7 +99,7 @@ impl LogRateLimiter {
             Some(json) => {
                 let values = [("message", Value::from(text)), ("count", count.into())];
                 let code = "lines_of_the_kind_of_the_next_one_are_left_out";
-                json.line(
+                json.format_line(
                     metadata,
                     code,
                     None,
@@ -140,8 +140,8 @@ impl<S> Filter<S> for LogRateLimiter {
             .unwrap_or_else(PoisonError::into_inner);
         let admitted = call_sites
             .entry(metadata.callsite())
-            .or_insert_with(|| CallSite::new(now))
-            .admit(now);
+            .or_insert_with(|| CallSiteTokenBucket::new(now))
+            .admit_line(now);
         drop(call_sites);
 
         if let Some(held_back) = admitted.filter(|held_back| *held_back > 0) {
@@ -159,24 +159,28 @@ mod tests {
     fn call_site_logs_a_burst_then_one_line_per_second() {
         let begun = Instant::now();
         let at = |ms| begun + Duration::from_millis(ms);
-        let mut call_site = CallSite::new(begun);
+        let mut call_site = CallSiteTokenBucket::new(begun);
         let mut written = Vec::new();
 
         // Ten lines per second, for five seconds.
         for n in 0..50 {
-            written.extend(call_site.admit(at(n * 100)).map(|held_back| (n, held_back)));
+            written.extend(
+                call_site
+                    .admit_line(at(n * 100))
+                    .map(|held_back| (n, held_back)),
+            );
         }
         let burst = (0..10).map(|n| (n, 0));
         let later = [(10, 0), (20, 9), (30, 9), (40, 9)];
         assert_eq!(written, burst.chain(later).collect::<Vec<_>>());
 
         // After an idle period the full burst is available again, and the suppressed lines are reported.
-        assert_eq!(call_site.admit(at(60_000)), Some(9));
+        assert_eq!(call_site.admit_line(at(60_000)), Some(9));
         assert_eq!(
             (0..20)
-                .filter(|_| call_site.admit(at(60_001)).is_some())
+                .filter(|_| call_site.admit_line(at(60_001)).is_some())
                 .count(),
-            BURST as usize - 1
+            MAX_BURST_LINES as usize - 1
         );
     }
 }

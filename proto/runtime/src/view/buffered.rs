@@ -43,7 +43,7 @@ const WRITE_BACK_LIMITS: BufferLimits = BufferLimits {
 
 /// The changes that are buffered in memory.
 #[derive(Default)]
-struct BufferTables {
+struct BufferedChanges {
     active: Changes,
     bytes: usize,
     /// Changes being written to the engine. Reads check them before the engine until the write completes.
@@ -51,7 +51,7 @@ struct BufferTables {
     frozen_bytes: usize,
 }
 
-impl BufferTables {
+impl BufferedChanges {
     fn add(&mut self, mut changes: Changes) {
         let bytes = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
         // `append` is linear in the size of both maps, so use it only for a batch larger than the buffer.
@@ -86,7 +86,7 @@ struct FlushStatus {
 struct SharedBuffer<S> {
     engine: S,
     bounds: BufferLimits,
-    tables: RwLock<BufferTables>,
+    tables: RwLock<BufferedChanges>,
     signal: Mutex<FlushStatus>,
     changed: Condvar,
     /// Held while writing to `engine`, so that batches are applied in order.
@@ -100,29 +100,29 @@ pub struct Buffered<S> {
 }
 
 impl<S: OnDisk> SharedBuffer<S> {
-    fn read(&self) -> RwLockReadGuard<'_, BufferTables> {
+    fn read_tables(&self) -> RwLockReadGuard<'_, BufferedChanges> {
         self.tables.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, BufferTables> {
+    fn write_tables(&self) -> RwLockWriteGuard<'_, BufferedChanges> {
         self.tables.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn signal(&self) -> MutexGuard<'_, FlushStatus> {
+    fn lock_flush_status(&self) -> MutexGuard<'_, FlushStatus> {
         self.signal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes all buffered changes to the engine.
-    fn drain(&self) -> Result<(), StoreError> {
+    fn flush_to_engine(&self) -> Result<(), StoreError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         // Once a write to the engine has failed, write nothing more. The changes of the failed
         // write stay in `frozen`, where reads still find them.
-        if let Some(error) = self.signal().failed.clone() {
+        if let Some(error) = self.lock_flush_status().failed.clone() {
             return Err(error);
         }
 
         let frozen = {
-            let mut tables = self.write();
+            let mut tables = self.write_tables();
             tables.frozen_bytes = std::mem::take(&mut tables.bytes);
             tables.frozen = Arc::new(std::mem::take(&mut tables.active));
             tables.frozen.clone()
@@ -136,29 +136,30 @@ impl<S: OnDisk> SharedBuffer<S> {
         // Discard the changes in `frozen` only if the engine now has them. After a failure they
         // must stay readable, and the next write to the buffer returns the error.
         if outcome.is_ok() {
-            let mut tables = self.write();
+            let mut tables = self.write_tables();
             (tables.frozen, tables.frozen_bytes) = Default::default();
         }
 
-        self.signal().failed = outcome.clone().err();
+        self.lock_flush_status().failed = outcome.clone().err();
         self.changed.notify_all();
         outcome
     }
 
     /// Runs the background thread, which flushes when the buffer is large enough or the interval elapses.
-    fn run(&self) {
+    fn run_flush_loop(&self) {
         loop {
             let closed = {
-                let signal = self.signal();
-                let idle =
-                    |s: &mut FlushStatus| !s.closed && self.read().bytes < self.bounds.flush_bytes;
+                let signal = self.lock_flush_status();
+                let idle = |s: &mut FlushStatus| {
+                    !s.closed && self.read_tables().bytes < self.bounds.flush_bytes
+                };
                 let waited =
                     self.changed
                         .wait_timeout_while(signal, self.bounds.flush_interval, idle);
                 waited.unwrap_or_else(PoisonError::into_inner).0.closed
             };
 
-            if self.drain().is_err() || closed {
+            if self.flush_to_engine().is_err() || closed {
                 return;
             }
         }
@@ -190,7 +191,7 @@ impl<S: OnDisk> Buffered<S> {
         let worker = shared.clone();
         let thread = std::thread::Builder::new()
             .name("view".into())
-            .spawn(move || worker.run());
+            .spawn(move || worker.run_flush_loop());
         // If the thread cannot be spawned, writers flush a full buffer themselves: slower, but correct.
         Self {
             shared,
@@ -201,12 +202,12 @@ impl<S: OnDisk> Buffered<S> {
     /// Blocks until the buffer has free space. Returns an error if a flush has failed.
     fn wait_for_buffer_space(&self) -> Result<(), StoreError> {
         loop {
-            let signal = self.shared.signal();
+            let signal = self.shared.lock_flush_status();
             if let Some(error) = &signal.failed {
                 return Err(error.clone());
             }
 
-            let tables = self.shared.read();
+            let tables = self.shared.read_tables();
             if tables.bytes + tables.frozen_bytes < self.shared.bounds.max_bytes {
                 return Ok(());
             }
@@ -215,7 +216,7 @@ impl<S: OnDisk> Buffered<S> {
             let waited = self.shared.changed.wait_timeout(signal, POLL_INTERVAL);
             drop(waited.unwrap_or_else(PoisonError::into_inner));
             if self.thread.is_none() {
-                self.shared.drain()?;
+                self.shared.flush_to_engine()?;
             }
         }
     }
@@ -224,7 +225,7 @@ impl<S: OnDisk> Buffered<S> {
 impl<S: OnDisk> Store for Buffered<S> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         {
-            let tables = self.shared.read();
+            let tables = self.shared.read_tables();
             if let Some(value) = tables.active.get(key).or_else(|| tables.frozen.get(key)) {
                 return Ok(value.clone());
             }
@@ -243,14 +244,14 @@ impl<S: OnDisk> Store for Buffered<S> {
         // that writers are not blocked if the read has to wait for a sync. If a flush replaces
         // `frozen` meanwhile, the page may be outdated and is read again below.
         let pages = || EngineCursor::new(&self.shared.engine, prefix, after, limit, bytes);
-        let frozen_before = Arc::downgrade(&self.shared.read().frozen);
+        let frozen_before = Arc::downgrade(&self.shared.read_tables().frozen);
         let mut stored = pages();
         let first_page = stored.peek().map(drop);
 
         // Hold the lock from here on, so that no batch moves from the tables to the engine during the scan. A
         // batch that the engine is applying is also in `frozen`, which takes precedence, so a half-applied
         // batch is never visible.
-        let tables = self.shared.read();
+        let tables = self.shared.read_tables();
         if frozen_before.as_ptr() == Arc::as_ptr(&tables.frozen) {
             first_page?;
         } else {
@@ -279,7 +280,7 @@ impl<S: OnDisk> Store for Buffered<S> {
 
             let newest = active.next_if(|(k, _)| **k == key).map(|(_, v)| v.clone());
             let newer = frozen.next_if(|(k, _)| **k == key).map(|(_, v)| v.clone());
-            let oldest = stored.next_if(&key);
+            let oldest = stored.take_value_if_key_is(&key);
             if let Some(value) = newest.or(newer).unwrap_or(oldest) {
                 let pair = (key, value);
                 taken += length(&pair);
@@ -297,7 +298,7 @@ impl<S: OnDisk> Store for Buffered<S> {
     fn apply_owned(&self, changes: Changes) -> Result<(), StoreError> {
         self.wait_for_buffer_space()?;
 
-        let mut tables = self.shared.write();
+        let mut tables = self.shared.write_tables();
         tables.add(changes);
         let should_flush = tables.bytes >= self.shared.bounds.flush_bytes;
         drop(tables);
@@ -305,14 +306,14 @@ impl<S: OnDisk> Store for Buffered<S> {
         if should_flush {
             // Taking the lock prevents a lost wakeup: the thread has seen the new bytes or is already
             // waiting.
-            drop(self.shared.signal());
+            drop(self.shared.lock_flush_status());
             self.shared.changed.notify_all();
         }
         Ok(())
     }
 
     fn freeze_all(&self) -> Result<Pairs, StoreError> {
-        self.shared.drain()?;
+        self.shared.flush_to_engine()?;
         self.shared.engine.freeze_all()
     }
 
@@ -322,8 +323,8 @@ impl<S: OnDisk> Store for Buffered<S> {
             .writing
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let mut tables = self.shared.write();
-        *tables = BufferTables::default();
+        let mut tables = self.shared.write_tables();
+        *tables = BufferedChanges::default();
         self.shared.engine.clear()
     }
 
@@ -338,8 +339,8 @@ impl<S: OnDisk> Store for Buffered<S> {
             .writing
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let mut tables = self.shared.write();
-        *tables = BufferTables::default();
+        let mut tables = self.shared.write_tables();
+        *tables = BufferedChanges::default();
         self.shared.engine.swap_in()
     }
 
@@ -348,7 +349,7 @@ impl<S: OnDisk> Store for Buffered<S> {
     }
 
     fn flush(&self) {
-        if self.shared.drain().is_ok() {
+        if self.shared.flush_to_engine().is_ok() {
             self.shared.engine.flush();
         }
     }
@@ -369,21 +370,21 @@ impl<S: OnDisk> Store for Buffered<S> {
 impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
         // Flush most of the buffer first, without blocking readers.
-        self.shared.drain()?;
+        self.shared.flush_to_engine()?;
 
         let _writing = self
             .shared
             .writing
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if let Some(error) = self.shared.signal().failed.clone() {
+        if let Some(error) = self.shared.lock_flush_status().failed.clone() {
             return Err(error);
         }
 
         // Hold the lock throughout, so that no write lands between the final flush and the snapshot.
-        let mut tables = self.shared.write();
+        let mut tables = self.shared.write_tables();
         self.shared.engine.apply(&tables.active)?;
-        *tables = BufferTables::default();
+        *tables = BufferedChanges::default();
         self.shared.engine.freeze(prefix)
     }
 }
@@ -450,7 +451,7 @@ impl<'a, S: Store> EngineCursor<'a, S> {
         Ok(self.page.front())
     }
 
-    fn next_if(&mut self, key: &[u8]) -> Option<Vec<u8>> {
+    fn take_value_if_key_is(&mut self, key: &[u8]) -> Option<Vec<u8>> {
         let same = self.page.front().is_some_and(|(k, _)| k == key);
         if same {
             self.page.pop_front().map(|(_, value)| value)
@@ -479,7 +480,7 @@ mod tests {
                 .map(|key| (vec![key], Some(vec![0; length])))
                 .collect()
         };
-        let mut tables = BufferTables::default();
+        let mut tables = BufferedChanges::default();
         let steps = [
             (some(100, 9), 1000),
             (some(50, 19), 1500),
@@ -510,7 +511,7 @@ mod tests {
             buffered
                 .apply_owned([(format!("{n:04}").into(), Some(vec![1; 96]))].into())
                 .unwrap();
-            let tables = buffered.shared.read();
+            let tables = buffered.shared.read_tables();
             assert!(tables.active.len() + tables.frozen.len() <= 10);
         }
 

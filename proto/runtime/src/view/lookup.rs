@@ -8,12 +8,12 @@ use lsm_tree::{AbstractTree, AnyTree, InternalValue, Memtable, SeqNo};
 
 /// A closure that looks up a key in one fixed set of the LSM tree's on-disk tables. It is a closure
 /// because `lsm_tree` does not export the type of such a set, which it calls a version.
-type SearchTables = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync;
+type TableSearchFn = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync;
 
 #[derive(Clone)]
 struct LookupSources {
     memtable: Arc<Memtable>,
-    tables: Arc<SearchTables>,
+    tables: Arc<TableSearchFn>,
 }
 
 /// Serves point lookups from a memtable and from the tables that hold all earlier changes.
@@ -23,7 +23,7 @@ pub(super) struct PointLookup {
     tree: Mutex<AnyTree>,
 }
 
-fn current_tables(tree: &AnyTree) -> Arc<SearchTables> {
+fn searcher_for_current_tables(tree: &AnyTree) -> Arc<TableSearchFn> {
     let version = tree.current_version();
 
     Arc::new(move |key| {
@@ -39,7 +39,7 @@ impl PointLookup {
     pub(super) fn new(tree: AnyTree) -> Arc<Self> {
         let sources = LookupSources {
             memtable: tree.active_memtable(),
-            tables: current_tables(&tree),
+            tables: searcher_for_current_tables(&tree),
         };
         Arc::new(Self {
             sources: sources.into(),
@@ -68,21 +68,21 @@ impl PointLookup {
 
     /// Switches to the new memtable. The writer must call this before its next change.
     pub(super) fn after_flush(&self) {
-        self.refresh(AnyTree::active_memtable);
+        self.refresh_sources(AnyTree::active_memtable);
     }
 
     /// Switches lookups to the tables that a compaction produced, and releases the old tables.
     /// Lookups keep using the same memtable, because a flush of that memtable may still be in
     /// progress.
     pub(super) fn after_compaction(&self) {
-        self.refresh(|_| self.sources().memtable);
+        self.refresh_sources(|_| self.sources().memtable);
     }
 
-    fn refresh(&self, memtable: impl FnOnce(&AnyTree) -> Arc<Memtable>) {
+    fn refresh_sources(&self, memtable: impl FnOnce(&AnyTree) -> Arc<Memtable>) {
         let tree = self.tree.lock().unwrap_or_else(PoisonError::into_inner);
         let new = LookupSources {
             memtable: memtable(&tree),
-            tables: current_tables(&tree),
+            tables: searcher_for_current_tables(&tree),
         };
 
         // Dropping the old tables may delete their files, which readers must not wait for.

@@ -1,7 +1,7 @@
 //! A view backed by an LSM tree, whose cost per key stays low at tens of millions of keys.
 //!
 //! The tree has no write-ahead log of its own. After a crash, the owner replays its log from the position of
-//! the last memtable flush ([`Tree::flush_memtable`]).
+//! the last memtable flush ([`OpenLsmTree::flush_memtable`]).
 
 use std::fs;
 use std::ops::Bound;
@@ -15,16 +15,18 @@ use lsm_tree::{AbstractTree, AnyTree, Cache, Config, Guard, SeqNo, SequenceNumbe
 use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
 use super::lookup::PointLookup;
-use super::merger::{LARGE_TREE_BYTES, Merger};
-use super::trust::{OnDisk, ViewTrust, catch_engine_failure, mark_origin};
+use super::merger::{CompactionThread, LARGE_TREE_BYTES};
+use super::trust::{
+    DatabaseFailureTracker, OnDisk, catch_engine_failure, record_boot_and_directory,
+};
 
 /// Size of the cache for blocks, indexes and filters, in bytes.
 const CACHE_BYTES: u64 = 24 << 20;
 /// Memtable size in bytes that triggers a flush. This bounds the replay after a crash.
-const FLUSH_BYTES: u64 = wmall_kv::BULK_BYTES as u64;
+const MEMTABLE_FLUSH_BYTES: u64 = wmall_kv::BULK_BYTES as u64;
 /// Memtable size in bytes that triggers a flush in a large tree, where each compaction rewrites
 /// more data.
-const LARGE_FLUSH_BYTES: u64 = 3 * FLUSH_BYTES;
+const LARGE_TREE_MEMTABLE_FLUSH_BYTES: u64 = 3 * MEMTABLE_FLUSH_BYTES;
 /// A write also flushes the memtable if the last flush is at least this old. A database with few
 /// writes then has little of its log to replay after a crash.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
@@ -40,13 +42,13 @@ const GENERATION_KEY: &[u8] = b"\0turn";
 pub struct LsmStore {
     directory: PathBuf,
     cache: Arc<Cache>,
-    active: RwLock<Arc<Tree>>,
+    active: RwLock<Arc<OpenLsmTree>>,
     /// The replacement tree created by [`Store::replacement`].
-    replacement: Mutex<Option<Arc<Tree>>>,
-    trust: ViewTrust,
+    replacement: Mutex<Option<Arc<OpenLsmTree>>>,
+    trust: DatabaseFailureTracker,
 }
 
-struct Tree {
+struct OpenLsmTree {
     name: &'static str,
     tree: AnyTree,
     seqno: SequenceNumberCounter,
@@ -56,7 +58,7 @@ struct Tree {
     /// Whether a flush has failed. Its changes then remain in a sealed memtable, which `lookup`
     /// does not search, so reads must go through `tree`.
     has_sealed_memtable: AtomicBool,
-    merger: Merger,
+    merger: CompactionThread,
 }
 
 /// Verifies the tree's table list against its checksum, which the engine writes but never checks.
@@ -86,12 +88,12 @@ fn verify_table_list(directory: &Path) -> std::io::Result<()> {
     }
 }
 
-impl Tree {
+impl OpenLsmTree {
     fn open(
         directory: &Path,
         name: &'static str,
         cache: &Arc<Cache>,
-        trust: &ViewTrust,
+        trust: &DatabaseFailureTracker,
     ) -> lsm_tree::Result<Self> {
         verify_table_list(&directory.join(name))?;
 
@@ -111,7 +113,8 @@ impl Tree {
         visible.fetch_max(next);
 
         let lookup = PointLookup::new(tree.clone());
-        let merger = Merger::start(tree.clone(), lookup.clone(), seqno.clone(), trust.clone())?;
+        let merger =
+            CompactionThread::start(tree.clone(), lookup.clone(), seqno.clone(), trust.clone())?;
         Ok(Self {
             name,
             tree,
@@ -160,7 +163,7 @@ impl Tree {
             .sum();
         self.merger.record_write(bytes);
 
-        if bytes >= FLUSH_BYTES {
+        if bytes >= MEMTABLE_FLUSH_BYTES {
             self.record_flush(self.ingest(changes))?;
             return self.flush_memtable(&mut last_flush);
         }
@@ -174,8 +177,8 @@ impl Tree {
             };
         }
 
-        let is_full = memtable_bytes >= LARGE_FLUSH_BYTES
-            || memtable_bytes >= FLUSH_BYTES && self.tree.disk_space() < LARGE_TREE_BYTES;
+        let is_full = memtable_bytes >= LARGE_TREE_MEMTABLE_FLUSH_BYTES
+            || memtable_bytes >= MEMTABLE_FLUSH_BYTES && self.tree.disk_space() < LARGE_TREE_BYTES;
         if is_full || last_flush.elapsed() >= FLUSH_INTERVAL {
             self.flush_memtable(&mut last_flush)?;
         }
@@ -223,15 +226,15 @@ impl OnDisk for LsmStore {
 
     fn open(folder: &Path) -> Result<Self, StoreError> {
         let cache = Arc::new(Cache::with_capacity_bytes(CACHE_BYTES));
-        let trust = ViewTrust::new(folder);
+        let trust = DatabaseFailureTracker::new(folder);
 
         let active = catch_engine_failure("opening", || {
-            let mut newest: Option<(u64, Tree)> = None;
+            let mut newest: Option<(u64, OpenLsmTree)> = None;
             for name in TREE_NAMES
                 .into_iter()
                 .filter(|name| folder.join(name).exists())
             {
-                let tree = Tree::open(folder, name, &cache, &trust)?;
+                let tree = OpenLsmTree::open(folder, name, &cache, &trust)?;
                 let generation = tree.generation()?;
                 if let Some(generation) = generation
                     .filter(|generation| newest.as_ref().is_none_or(|(t, _)| t < generation))
@@ -243,8 +246,8 @@ impl OnDisk for LsmStore {
             match newest {
                 Some((_, tree)) => Ok(tree),
                 None => {
-                    let tree = Tree::open(folder, TREE_NAMES[0], &cache, &trust)?;
-                    tree.apply(&generation_change(0))?;
+                    let tree = OpenLsmTree::open(folder, TREE_NAMES[0], &cache, &trust)?;
+                    tree.apply(&batch_setting_generation(0))?;
                     Ok::<_, lsm_tree::Error>(tree)
                 }
             }
@@ -269,7 +272,7 @@ fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     Some([&prefix[..last], &[prefix[last] + 1]].concat())
 }
 
-fn generation_change(generation: u64) -> Changes {
+fn batch_setting_generation(generation: u64) -> Changes {
     Changes::from([(
         GENERATION_KEY.to_vec(),
         Some(generation.to_le_bytes().to_vec()),
@@ -277,21 +280,21 @@ fn generation_change(generation: u64) -> Changes {
 }
 
 impl LsmStore {
-    fn active_tree(&self) -> Arc<Tree> {
+    fn active_tree(&self) -> Arc<OpenLsmTree> {
         self.active
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
     }
 
-    fn lock_replacement(&self) -> MutexGuard<'_, Option<Arc<Tree>>> {
+    fn lock_replacement(&self) -> MutexGuard<'_, Option<Arc<OpenLsmTree>>> {
         self.replacement
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the name of the inactive tree.
-    fn inactive_name(&self) -> &'static str {
+    fn inactive_tree_name(&self) -> &'static str {
         if self.active_tree().name == TREE_NAMES[0] {
             TREE_NAMES[1]
         } else {
@@ -302,7 +305,8 @@ impl LsmStore {
 
 impl Store for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.trust.guard("reading", || self.active_tree().get(key))
+        self.trust
+            .run_or_mark_suspect("reading", || self.active_tree().get(key))
     }
 
     fn scan_within(
@@ -311,7 +315,7 @@ impl Store for LsmStore {
         after: Option<&[u8]>,
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
-        self.trust.guard("listing", || {
+        self.trust.run_or_mark_suspect("listing", || {
             let (start, _) = wmall_kv::range_of(prefix, after);
             let end = prefix_end(prefix);
             if after
@@ -332,7 +336,7 @@ impl Store for LsmStore {
 
     fn apply(&self, changes: &Changes) -> Result<(), StoreError> {
         self.trust
-            .guard("writing", || self.active_tree().apply(changes))
+            .run_or_mark_suspect("writing", || self.active_tree().apply(changes))
     }
 
     fn freeze_all(&self) -> Result<Pairs, StoreError> {
@@ -349,15 +353,15 @@ impl Store for LsmStore {
     fn beside(&self) -> Result<Box<dyn Store>, StoreError> {
         self.tidy();
         let open = || {
-            Tree::open(
+            OpenLsmTree::open(
                 &self.directory,
-                self.inactive_name(),
+                self.inactive_tree_name(),
                 &self.cache,
                 &self.trust,
             )
             .map(Arc::new)
         };
-        let tree = self.trust.guard("opening", open)?;
+        let tree = self.trust.run_or_mark_suspect("opening", open)?;
         *self.lock_replacement() = Some(tree.clone());
 
         let folder = self.directory.clone();
@@ -372,7 +376,7 @@ impl Store for LsmStore {
             trust,
         };
 
-        mark_origin(&beside, &self.directory)?;
+        record_boot_and_directory(&beside, &self.directory)?;
         Ok(Box::new(beside))
     }
 
@@ -382,8 +386,8 @@ impl Store for LsmStore {
         let nothing = || StoreError("there is no replacement database to swap in".into());
         let tree = self.lock_replacement().take().ok_or_else(nothing)?;
 
-        self.trust.guard("swapping", || {
-            tree.apply(&generation_change(
+        self.trust.run_or_mark_suspect("swapping", || {
+            tree.apply(&batch_setting_generation(
                 self.active_tree().generation()?.unwrap_or_default() + 1,
             ))?;
             tree.flush()
@@ -400,7 +404,7 @@ impl Store for LsmStore {
 
     fn tidy(&self) {
         *self.lock_replacement() = None;
-        match fs::remove_dir_all(self.directory.join(self.inactive_name())) {
+        match fs::remove_dir_all(self.directory.join(self.inactive_tree_name())) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 tracing::warn!(
                     name: "a_tree_that_is_no_longer_used_could_not_be_removed",
@@ -414,19 +418,21 @@ impl Store for LsmStore {
 
     fn flush(&self) {
         // `guard` records any failure, and the owner sees it through `failed`.
-        let _ = self.trust.guard("writing", || self.active_tree().flush());
+        let _ = self
+            .trust
+            .run_or_mark_suspect("writing", || self.active_tree().flush());
     }
 
     fn distrust(&self) {
-        self.trust.distrust();
+        self.trust.mark_suspect();
     }
 
     fn trust(&self) {
-        self.trust.trust();
+        self.trust.clear_suspect_marker();
     }
 
     fn failed(&self) -> Option<StoreError> {
-        self.trust.failed()
+        self.trust.first_failure()
     }
 }
 
@@ -434,7 +440,7 @@ impl Freeze for LsmStore {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
         let tree = self.active_tree();
         let trust = self.trust.clone();
-        let pairs = trust.guard("listing", || {
+        let pairs = trust.run_or_mark_suspect("listing", || {
             // The lock keeps out half-applied batches. The engine's iterator pins the tables and memtable
             // that it started with, regardless of later compactions and flushes.
             let _written = tree
@@ -451,7 +457,7 @@ impl Freeze for LsmStore {
         let prefix = prefix.to_vec();
         let mut pairs = pairs;
         Ok(Box::new(std::iter::from_fn(move || {
-            let next = trust.guard("listing", || {
+            let next = trust.run_or_mark_suspect("listing", || {
                 pairs.next().map(Guard::into_inner).transpose()
             });
             let pair = next.map(|pair| pair.map(|(key, value)| (key.to_vec(), value.to_vec())));
@@ -649,7 +655,7 @@ mod tests {
             let (length, step) = if round % 3 == 1 {
                 (9, 2)
             } else {
-                (FLUSH_BYTES as usize / 50, 1)
+                (MEMTABLE_FLUSH_BYTES as usize / 50, 1)
             };
             let value = |n: usize| (n % 5 != round % 5).then(|| vec![round as u8; length]);
             let keys = changes(80)

@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use wmall_kv::{Changes, Pair, Store, StoreError};
 
-use super::trust::{OnDisk, ViewTrust, catch_engine_failure};
+use super::trust::{DatabaseFailureTracker, OnDisk, catch_engine_failure};
 use crate::boot::boot_id;
 
 /// Size of sled's page cache, in bytes. Unbounded, it grows to gigabytes at a few million keys.
 const CACHE_BYTES: u64 = 16 << 20;
 
 /// Names of the two trees, which take turns as the active tree.
-const TREES: [&str; 2] = ["view", "view-2"];
+const TREE_NAMES: [&str; 2] = ["view", "view-2"];
 /// Key that holds the name of the active tree. It is stored outside both trees.
 const ACTIVE_TREE_KEY: &[u8] = b"current";
 
@@ -29,7 +29,7 @@ pub struct SledStore {
     // Declared before `db`, because a tree must be dropped before its database.
     tree: RwLock<sled::Tree>,
     db: sled::Db,
-    trust: ViewTrust,
+    trust: DatabaseFailureTracker,
 }
 
 impl OnDisk for SledStore {
@@ -41,26 +41,26 @@ impl OnDisk for SledStore {
             .print_profile_on_drop(false);
 
         let (tree, db) = catch_engine_failure("opening", || {
-            let db = open_once_released(&config)?;
+            let db = open_retrying_while_locked(&config)?;
             let current = db.get(ACTIVE_TREE_KEY)?;
-            let name = TREES
+            let name = TREE_NAMES
                 .iter()
                 .find(|name| current.as_deref() == Some(name.as_bytes()));
-            let tree = db.open_tree(name.unwrap_or(&TREES[0]))?;
+            let tree = db.open_tree(name.unwrap_or(&TREE_NAMES[0]))?;
             Ok::<_, sled::Error>((tree, db))
         })?;
 
         Ok(Self {
             tree: RwLock::new(tree),
             db,
-            trust: ViewTrust::new(folder),
+            trust: DatabaseFailureTracker::new(folder),
         })
     }
 }
 
 /// Opens a database, retrying while it is locked. A thread in sled's pool can hold the lock briefly after the
 /// last handle is dropped.
-fn open_once_released(config: &sled::Config) -> Result<sled::Db, sled::Error> {
+fn open_retrying_while_locked(config: &sled::Config) -> Result<sled::Db, sled::Error> {
     let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match config.open() {
@@ -79,7 +79,7 @@ fn is_locked(error: &sled::Error) -> bool {
 }
 
 impl SledStore {
-    fn tree(&self) -> sled::Tree {
+    fn active_tree(&self) -> sled::Tree {
         self.tree
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -87,11 +87,11 @@ impl SledStore {
     }
 
     /// Returns the name of the inactive tree.
-    fn inactive_name(&self) -> &'static str {
-        if self.tree().name() == TREES[0].as_bytes() {
-            TREES[1]
+    fn inactive_tree_name(&self) -> &'static str {
+        if self.active_tree().name() == TREE_NAMES[0].as_bytes() {
+            TREE_NAMES[1]
         } else {
-            TREES[0]
+            TREE_NAMES[0]
         }
     }
 
@@ -142,16 +142,16 @@ impl SledStore {
 /// measurements, 13 KiB remained per key (2.6 GiB after 600,000 keys) regardless of the cache
 /// limit. The extra pins here reduce that to 0.15 GiB at the same speed.
 fn collect_garbage(changes: usize) {
-    const FREED_BY_A_FLUSH: usize = 128;
-    for _ in 0..changes / FREED_BY_A_FLUSH + 1 {
+    const CHANGES_PER_EPOCH_FLUSH: usize = 128;
+    for _ in 0..changes / CHANGES_PER_EPOCH_FLUSH + 1 {
         crossbeam_epoch::pin().flush();
     }
 }
 
 impl Store for SledStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.trust.guard("reading", || {
-            Ok::<_, sled::Error>(self.tree().get(key)?.map(|v| v.to_vec()))
+        self.trust.run_or_mark_suspect("reading", || {
+            Ok::<_, sled::Error>(self.active_tree().get(key)?.map(|v| v.to_vec()))
         })
     }
 
@@ -161,9 +161,9 @@ impl Store for SledStore {
         after: Option<&[u8]>,
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
-        self.trust.guard("listing", || {
+        self.trust.run_or_mark_suspect("listing", || {
             wmall_kv::page(
-                self.tree()
+                self.active_tree()
                     .range(wmall_kv::range_of(prefix, after))
                     .take(limit),
                 prefix,
@@ -182,13 +182,14 @@ impl Store for SledStore {
         }
 
         self.trust
-            .guard("writing", || self.tree().apply_batch(batch))?;
+            .run_or_mark_suspect("writing", || self.active_tree().apply_batch(batch))?;
         collect_garbage(changes.len());
         Ok(())
     }
 
     fn clear(&self) -> Result<(), StoreError> {
-        self.trust.guard("clearing", || self.tree().clear())?;
+        self.trust
+            .run_or_mark_suspect("clearing", || self.active_tree().clear())?;
         self.mark_boot(&boot_id())
     }
 
@@ -196,7 +197,7 @@ impl Store for SledStore {
         self.tidy();
         let tree = self
             .trust
-            .guard("opening", || self.db.open_tree(self.inactive_name()))?;
+            .run_or_mark_suspect("opening", || self.db.open_tree(self.inactive_tree_name()))?;
 
         let beside = Self {
             tree: RwLock::new(tree),
@@ -213,39 +214,42 @@ impl Store for SledStore {
     fn swap_in(&self) -> Result<(), StoreError> {
         self.distrust();
 
-        let name = self.inactive_name();
-        let tree = self.trust.guard("swapping", || {
+        let name = self.inactive_tree_name();
+        let tree = self.trust.run_or_mark_suspect("swapping", || {
             self.db.insert(ACTIVE_TREE_KEY, name)?;
             self.db.flush()?;
             self.db.open_tree(name)
         })?;
 
         *self.tree.write().unwrap_or_else(PoisonError::into_inner) = tree;
-        self.trust.trust_unless_failed();
+        self.trust.clear_marker_unless_failed();
         Ok(())
     }
 
     fn tidy(&self) {
         // `guard` records any failure, and the owner sees it through `failed`.
-        let _ = self
-            .trust
-            .guard("removing a tree", || self.remove_tree(self.inactive_name()));
+        let _ = self.trust.run_or_mark_suspect("removing a tree", || {
+            self.remove_tree(self.inactive_tree_name())
+        });
     }
 
     fn distrust(&self) {
-        self.trust.distrust();
+        self.trust.mark_suspect();
     }
 
     fn trust(&self) {
-        self.trust.trust();
+        self.trust.clear_suspect_marker();
     }
 
     fn failed(&self) -> Option<StoreError> {
-        self.trust.failed()
+        self.trust.first_failure()
     }
 
     fn flush(&self) {
-        if let Err(error) = self.trust.guard("flushing", || self.db.flush()) {
+        if let Err(error) = self
+            .trust
+            .run_or_mark_suspect("flushing", || self.db.flush())
+        {
             tracing::warn!(
                 name: "the_view_could_not_be_flushed_the_next_start_replays_more",
                 %error,
@@ -265,7 +269,7 @@ mod tests {
             .db
             .tree_names()
             .iter()
-            .filter(|name| TREES.iter().any(|t| **name == t.as_bytes()))
+            .filter(|name| TREE_NAMES.iter().any(|t| **name == t.as_bytes()))
             .count()
     }
 
@@ -328,7 +332,8 @@ mod tests {
     fn second_open_fails_as_locked() {
         let directory = tempfile::tempdir().unwrap();
         let _open = SledStore::open(directory.path()).unwrap();
-        let error = open_once_released(&sled::Config::new().path(directory.path())).unwrap_err();
+        let error =
+            open_retrying_while_locked(&sled::Config::new().path(directory.path())).unwrap_err();
         assert!(is_locked(&error), "{error}");
     }
 }

@@ -14,7 +14,7 @@ use wmall_kv::{Changes, Store, StoreError};
 use crate::boot::boot_id;
 
 /// Key that stores the ID of the boot during which the view was last written.
-const BOOT_KEY: &[u8] = b"\0boot";
+const BOOT_ID_KEY: &[u8] = b"\0boot";
 /// Key that identifies the directory in which the view was last written.
 const DIRECTORY_KEY: &[u8] = b"\0directory";
 
@@ -42,15 +42,15 @@ pub trait OnDisk: Store + Sized {
             return None;
         }
 
-        let trust = ViewTrust::new(folder);
-        trust.distrust();
+        let trust = DatabaseFailureTracker::new(folder);
+        trust.mark_suspect();
         let store = Self::open(folder)
             .inspect_err(
                 |e| tracing::warn!(name: "a_view_does_not_open", %e, "cannot open a database"),
             )
             .ok()?;
         let stored = store
-            .get(BOOT_KEY)
+            .get(BOOT_ID_KEY)
             .inspect_err(
                 |e| tracing::warn!(name: "a_view_can_t_be_read", %e, "cannot read a database"),
             )
@@ -72,8 +72,8 @@ pub trait OnDisk: Store + Sized {
             return None;
         }
 
-        mark_origin(&store, folder).ok()?;
-        trust.trust();
+        record_boot_and_directory(&store, folder).ok()?;
+        trust.clear_suspect_marker();
         Some(store)
     }
 
@@ -100,14 +100,14 @@ pub trait OnDisk: Store + Sized {
         }
 
         let store = Self::open(folder)?;
-        mark_origin(&store, folder)?;
+        record_boot_and_directory(&store, folder)?;
         Ok(store)
     }
 
     /// Records that the view was written during boot `boot` of the machine.
     fn mark_boot(&self, boot: &str) -> Result<(), StoreError> {
         self.apply(&Changes::from([(
-            BOOT_KEY.to_vec(),
+            BOOT_ID_KEY.to_vec(),
             Some(boot.as_bytes().to_vec()),
         )]))
     }
@@ -130,7 +130,10 @@ fn directory_id(directory: &Path) -> Result<Vec<u8>, StoreError> {
 
 /// Stores the machine's boot ID and the identity of `directory` in the database, so that the next
 /// start can detect a reboot or a copied database.
-pub(super) fn mark_origin(store: &impl OnDisk, directory: &Path) -> Result<(), StoreError> {
+pub(super) fn record_boot_and_directory(
+    store: &impl OnDisk,
+    directory: &Path,
+) -> Result<(), StoreError> {
     store.apply(&Changes::from([(
         DIRECTORY_KEY.to_vec(),
         Some(directory_id(directory)?),
@@ -152,13 +155,13 @@ pub(super) fn suspect_marker_path(directory: &Path) -> PathBuf {
 
 /// Failure state and suspect marker of one view, shared by its active and replacement trees.
 #[derive(Clone)]
-pub(super) struct ViewTrust {
+pub(super) struct DatabaseFailureTracker {
     directory: PathBuf,
     /// The first error or panic.
     failed: Arc<OnceLock<StoreError>>,
 }
 
-impl ViewTrust {
+impl DatabaseFailureTracker {
     pub(super) fn new(directory: &Path) -> Self {
         Self {
             directory: directory.to_path_buf(),
@@ -168,7 +171,7 @@ impl ViewTrust {
 
     /// Runs an engine operation. After an error or a panic, the view is marked suspect and the next start
     /// rebuilds it.
-    pub(super) fn guard<T, E: std::fmt::Display>(
+    pub(super) fn run_or_mark_suspect<T, E: std::fmt::Display>(
         &self,
         what: &str,
         step: impl FnOnce() -> Result<T, E>,
@@ -180,17 +183,17 @@ impl ViewTrust {
                     %error, what,
                     "a database operation failed; the database will be rebuilt at the next start"
                 );
-                self.distrust();
+                self.mark_suspect();
             }
         })
     }
 
-    pub(super) fn failed(&self) -> Option<StoreError> {
+    pub(super) fn first_failure(&self) -> Option<StoreError> {
         self.failed.get().cloned()
     }
 
     /// Durably creates the suspect marker, so that the next start rebuilds the view.
-    pub(super) fn distrust(&self) {
+    pub(super) fn mark_suspect(&self) {
         if let Err(error) = fs::write(suspect_marker_path(&self.directory), b"")
             .and_then(|()| sync_parent(&self.directory))
         {
@@ -203,7 +206,7 @@ impl ViewTrust {
     }
 
     /// Durably removes the suspect marker.
-    pub(super) fn trust(&self) {
+    pub(super) fn clear_suspect_marker(&self) {
         if let Err(error) = fs::remove_file(suspect_marker_path(&self.directory))
             .and_then(|()| sync_parent(&self.directory))
             && error.kind() != std::io::ErrorKind::NotFound
@@ -217,15 +220,15 @@ impl ViewTrust {
     }
 
     /// Removes the suspect marker after a completed operation, unless the view has failed in the meantime.
-    pub(super) fn trust_unless_failed(&self) {
+    pub(super) fn clear_marker_unless_failed(&self) {
         // Check again after removing the marker. Another thread may have failed in between, and
         // then its marker was just removed. That thread records its error before it writes the
         // marker, so the second check sees the failure.
-        if self.failed().is_none() {
-            self.trust();
+        if self.first_failure().is_none() {
+            self.clear_suspect_marker();
         }
-        if self.failed().is_some() {
-            self.distrust();
+        if self.first_failure().is_some() {
+            self.mark_suspect();
         }
     }
 

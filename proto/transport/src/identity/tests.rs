@@ -82,7 +82,10 @@ fn issue_current_and_previous(
     let key = Identity::load(&directory).unwrap().key_pair().unwrap();
     let csr = crate::join::certificate_request(&key).unwrap();
     let subject = crate::testing::subject(Role::Data, "data-1");
-    let issued = cluster.issuer().answer_at(&csr, &subject, former).unwrap();
+    let issued = cluster
+        .issuer()
+        .issue_for_request_at(&csr, &subject, former)
+        .unwrap();
     write_chain(
         &directory,
         PREVIOUS_CERT_FILE,
@@ -98,7 +101,7 @@ fn load_falls_back_to_previous_certificate() {
     let now = SystemTime::now();
     let directory = issue_current_and_previous(&cluster, now, now - 20 * DAY);
     let issued = |at: SystemTime| {
-        Identity::load_at(&directory, ms(at))
+        Identity::load_at_time(&directory, ms(at))
             .unwrap()
             .peer()
             .issued_ms
@@ -127,7 +130,7 @@ fn previous_certificate_of_other_key_is_ignored() {
 
     let early = ms(now - 2 * HOUR);
     assert_eq!(
-        Identity::load_at(&directory, early)
+        Identity::load_at_time(&directory, early)
             .unwrap()
             .peer()
             .issued_ms,

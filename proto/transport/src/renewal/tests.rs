@@ -39,7 +39,7 @@ impl Handler for RenewHandler {
         replier
             .send(
                 self.issuer
-                    .answer_at(&csr, &subject, now)
+                    .issue_for_request_at(&csr, &subject, now)
                     .map(Response::Renewed),
             )
             .await;
@@ -86,7 +86,7 @@ impl RenewalFixture {
 
     /// Returns the time of issue of the certificate that would be loaded at time `now`.
     fn loaded_issue_time(&self, now: SystemTime) -> u64 {
-        Identity::load_at(&self.renewal.folder, ms(now))
+        Identity::load_at_time(&self.renewal.folder, ms(now))
             .unwrap()
             .peer()
             .issued_ms
@@ -233,7 +233,7 @@ async fn clock_rollback_restores_previous_certificate() {
     let subject = crate::testing::subject(Role::Metadata, "metadata-1");
     let issued = cluster
         .issuer()
-        .answer_at(&csr, &subject, now + 40 * DAY)
+        .issue_for_request_at(&csr, &subject, now + 40 * DAY)
         .unwrap();
     std::fs::rename(
         directory.join(CERT_FILE),

@@ -23,13 +23,13 @@ use crate::replier::Replier;
 use crate::room::{Reservation, Room};
 use crate::stream::{RecvStream, SendStream};
 use crate::tcp_framing::{
-    DrainLimits, Exchange, SETUP_TIMEOUT, TcpConnection, prepare_socket, receive_greeting,
+    DrainLimits, SETUP_TIMEOUT, TcpCallDriver, TcpConnection, prepare_socket, receive_greeting,
     send_greeting,
 };
 use crate::tls::tcp_peer;
 
 /// Limits on handshakes in progress, by source address. Each takes a file descriptor.
-const HANDSHAKES: Bounds = Bounds {
+const TCP_HANDSHAKE_LIMITS: Bounds = Bounds {
     room: 40,
     most: 32,
     kept: 8,
@@ -39,10 +39,10 @@ const HANDSHAKES: Bounds = Bounds {
 /// Time after which the server closes an idle connection. It is much longer than the client's idle
 /// timeout, so that no call races with the close.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Limits on draining a rejected request. Its body is read to the end, because closing the
 /// connection early could discard the response in transit.
-const LINGER: DrainLimits = DrainLimits {
+const REJECTED_REQUEST_DRAIN_LIMITS: DrainLimits = DrainLimits {
     time: READER_STALL_TIMEOUT,
     discarded_bytes: 2 * MAX_CHUNK_SIZE as usize,
 };
@@ -72,7 +72,7 @@ impl Endpoint {
     /// Returns the number of incoming TCP connections, and their limit. Internal and unstable.
     #[doc(hidden)]
     pub fn tcp_connections(&self) -> (u64, u64) {
-        self.budgets.tcp_connections()
+        self.budgets.tcp_connection_count_and_limit()
     }
 
     async fn listen<H: Handler>(&self, handler: &Arc<H>) -> io::Result<()> {
@@ -80,12 +80,12 @@ impl Endpoint {
             return Ok(());
         };
         let listener = TcpListener::bind(self.address()?).await?;
-        let handshakes = Room::new(HANDSHAKES);
+        let handshakes = Room::new(TCP_HANDSHAKE_LIMITS);
         let mut connections = JoinSet::new();
 
         loop {
             let Ok((socket, from)) = listener.accept().await else {
-                tokio::time::sleep(ACCEPT_RETRY).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             };
 
@@ -146,12 +146,12 @@ impl<H: Handler> ConnectionServer<H> {
                 return Ok(());
             }
 
-            let (exchange, sender, receiver) = Exchange::new();
-            let replier = Replier::new(SendStream::Tcp(sender), budget.answers(), true);
+            let (exchange, sender, receiver) = TcpCallDriver::new();
+            let replier = Replier::new(SendStream::Tcp(sender), budget.response_budget(), true);
             let call = self.admit_call(peer, budget, replier, RecvStream::Tcp(receiver));
             let transfer = async move {
                 tokio::select! {
-                    moved = exchange.run(&mut connection, LINGER) => moved.map(|()| connection),
+                    moved = exchange.run(&mut connection, REJECTED_REQUEST_DRAIN_LIMITS) => moved.map(|()| connection),
                     () = wait_for_quic_disconnect(budget) => Err(io::ErrorKind::ConnectionAborted.into()),
                 }
             };
@@ -164,7 +164,7 @@ impl<H: Handler> ConnectionServer<H> {
 
 /// Returns once a principal has no QUIC connection. TCP alone does not notice a peer that has frozen or lost power.
 async fn wait_for_quic_disconnect(budget: &PrincipalBudget) {
-    while budget.connections().0 > 0 {
+    while budget.own_and_total_connections().0 > 0 {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
-use super::SMALL_BUFFER;
+use super::MIN_ADEQUATE_BUFFER_BYTES;
 
 /// Socket buffer size in bytes to request from the kernel.
 const SOCKET_BUFFER: usize = 8 << 20;
@@ -31,7 +31,7 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
 
     let granted =
         sockopt::socket_recv_buffer_size(&socket)?.min(sockopt::socket_send_buffer_size(&socket)?);
-    if granted < SMALL_BUFFER {
+    if granted < MIN_ADEQUATE_BUFFER_BYTES {
         tracing::warn!(
             granted,
             wanted = SOCKET_BUFFER,

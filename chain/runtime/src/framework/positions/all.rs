@@ -1,13 +1,17 @@
 //! Collects the positions of all modules.
 
-use super::{OpenPositions, Owners, PositionCollector};
+use super::{OpenPositions, OwnerFilter, PositionCollector};
 use crate::framework::erased::AnyModule;
 use crate::framework::prelude::*;
 use crate::framework::registry::{Modules, Registry};
 
 /// Returns all that an account holds and owes in the modules.
-pub(crate) fn of_account(state: Reader<'_>, owner: AccountId, now_ms: u64) -> Read<OpenPositions> {
-    let mut listing = PositionCollector::new(state, Owners::One(owner), now_ms)?;
+pub(crate) fn open_positions_of(
+    state: Reader<'_>,
+    owner: AccountId,
+    now_ms: u64,
+) -> Read<OpenPositions> {
+    let mut listing = PositionCollector::new(state, OwnerFilter::One(owner), now_ms)?;
     for module in Modules::ALL {
         (module.list_positions)(&mut listing)?;
         if let Some(debt) = (module.debt)(&state, &owner, now_ms)? {
@@ -40,12 +44,12 @@ pub(crate) fn first_debt(
 
 /// Returns the first module account that has less of an asset than it should be keeping for its
 /// users, together with that asset.
-pub(crate) fn first_uncovered(
+pub(crate) fn first_underfunded_account(
     state: Reader<'_>,
     members: &[AccountId],
 ) -> Read<Option<(AccountId, AssetId)>> {
     // Use time 0, so that nothing accrues beyond what the state records.
-    let mut listing = PositionCollector::new(state, Owners::All(members), 0)?;
+    let mut listing = PositionCollector::new(state, OwnerFilter::All(members), 0)?;
     for module in Modules::ALL {
         (module.list_positions)(&mut listing)?;
     }

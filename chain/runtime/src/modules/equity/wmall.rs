@@ -5,7 +5,7 @@ use wmall_rbft::Quorum;
 
 pub use crate::framework::module::Electorate;
 use crate::modules::prelude::*;
-use crate::point::{pay_fee, point};
+use crate::point::{pay_fee, point_asset_id};
 
 /// Number of decimals of WMALL.
 pub const WMALL_DECIMALS: u8 = 6;
@@ -31,24 +31,24 @@ pub const DECIDING_MODULES: [&str; 9] = [
 ];
 
 /// The names of the modules' accounts.
-pub(crate) const UNRELEASED: &str = "unreleased";
-pub(crate) const INCOME: &str = "income";
-pub(crate) const DIVIDENDS: &str = "dividends";
-pub(crate) const TREASURY: &str = "treasury";
-pub(crate) const FOUNDATION: &str = "foundation";
-pub(crate) const VALIDATORS: &str = "validators";
-pub(crate) const REWARDS: &str = "rewards";
-pub(crate) const CLEARING: &str = "clearing";
-pub(crate) const BUYBACK: &str = "buyback";
-pub(crate) const LOCKS: &str = "locks";
-pub(crate) const PROPOSAL_DEPOSITS: &str = "proposals";
-pub(crate) const ESCROW: &str = "escrow";
-pub(crate) const STAKES: &str = "stakes";
-pub(crate) const BIDS: &str = "bids";
+pub(crate) const UNRELEASED_ACCOUNT: &str = "unreleased";
+pub(crate) const INCOME_ACCOUNT: &str = "income";
+pub(crate) const DIVIDENDS_ACCOUNT: &str = "dividends";
+pub(crate) const TREASURY_ACCOUNT: &str = "treasury";
+pub(crate) const FOUNDATION_ACCOUNT: &str = "foundation";
+pub(crate) const VALIDATORS_ACCOUNT: &str = "validators";
+pub(crate) const REWARDS_ACCOUNT: &str = "rewards";
+pub(crate) const CLEARING_ACCOUNT: &str = "clearing";
+pub(crate) const BUYBACK_ACCOUNT: &str = "buyback";
+pub(crate) const LOCKS_ACCOUNT: &str = "locks";
+pub(crate) const PROPOSAL_DEPOSITS_ACCOUNT: &str = "proposals";
+pub(crate) const ESCROW_ACCOUNT: &str = "escrow";
+pub(crate) const STAKES_ACCOUNT: &str = "stakes";
+pub(crate) const BIDS_ACCOUNT: &str = "bids";
 
 /// Returns the accounts of these modules that no key signs for, each with its display name.
 pub fn module_accounts() -> [(AccountId, &'static str); 13] {
-    let mut own = crate::modules::accounts::declared()
+    let mut own = crate::modules::accounts::declared_module_accounts()
         .filter(|(module, _)| (EQUITY_MODULE..=MALL_MODULE).contains(module));
     std::array::from_fn(|_| {
         own.next().map_or((treasury(), ""), |(module, account)| {
@@ -59,12 +59,12 @@ pub fn module_accounts() -> [(AccountId, &'static str); 13] {
 
 /// Returns the treasury's account.
 pub fn treasury() -> AccountId {
-    pot(EQUITY_MODULE, TREASURY)
+    pot(EQUITY_MODULE, TREASURY_ACCOUNT)
 }
 
 /// Returns the foundation's account, for which its committee signs.
 pub fn foundation() -> AccountId {
-    pot(EQUITY_MODULE, FOUNDATION)
+    pot(EQUITY_MODULE, FOUNDATION_ACCOUNT)
 }
 
 /// A request to `equity`, `rewards`, `market` or `gov`. Each module checks the caller.
@@ -90,7 +90,7 @@ pub(crate) enum Request {
 
 impl Request {
     pub(crate) fn send(&self, context: &mut Context<'_, '_>, module: u16) -> Outcome {
-        call(context, module, self)
+        call_module(context, module, self)
     }
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn listed_wmall(context: &Context<'_, '_>) -> Outcome<AssetId> {
         .ok_or(crate::equity::Error::NotListed.into())
 }
 
-pub(crate) fn is_handed_over(context: &Context<'_, '_>) -> bool {
+pub(crate) fn has_council_handed_over(context: &Context<'_, '_>) -> bool {
     context.is_active(Rule::Association) && context.get(&HANDED_OVER, &()).is_some()
 }
 
@@ -127,14 +127,14 @@ pub(crate) fn pay_income(
         return pay_fee(context, from, units);
     }
 
-    let income = context.payee(EQUITY_MODULE, INCOME);
-    context.transfer((from, &income), point(context)?, units)?;
+    let income = context.payable_module_account(EQUITY_MODULE, INCOME_ACCOUNT);
+    context.transfer((from, &income), point_asset_id(context)?, units)?;
     merchant.map_or(Ok(()), |merchant| {
         Request::CountFees { merchant, units }.send(context, REWARDS_MODULE)
     })
 }
 
-pub(crate) fn in_wmall(units: &u64) -> Part {
+pub(crate) fn wmall_amount_part(units: &u64) -> Part {
     Part::Quantity {
         units: *units,
         decimals: WMALL_DECIMALS,

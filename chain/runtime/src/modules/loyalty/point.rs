@@ -14,7 +14,7 @@ pub const POINT_DECIMALS: u8 = 4;
 /// Upper bound of the parameters that are amounts: 100 billion POINT.
 pub(crate) const MAX_AMOUNT: u64 = 1_000_000_000_000_000;
 
-pub(crate) fn point(context: &Context<'_, '_>) -> Outcome<AssetId> {
+pub(crate) fn point_asset_id(context: &Context<'_, '_>) -> Outcome<AssetId> {
     context
         .get(&POINT, &())
         .ok_or(crate::reserve::Error::NoPoint.into())
@@ -23,12 +23,12 @@ pub(crate) fn point(context: &Context<'_, '_>) -> Outcome<AssetId> {
 /// Pays POINT to the ledger's fee account.
 pub(crate) fn pay_fee(context: &mut Context<'_, '_>, from: &AccountId, units: u64) -> Outcome {
     if units > 0 {
-        context.transfer((from, &fee_pot()), point(context)?, units)?;
+        context.transfer((from, &fee_pot()), point_asset_id(context)?, units)?;
     }
     Ok(())
 }
 
-pub(crate) fn in_point(units: &u64) -> Part {
+pub(crate) fn point_amount_part(units: &u64) -> Part {
     Part::Quantity {
         units: *units,
         decimals: POINT_DECIMALS,

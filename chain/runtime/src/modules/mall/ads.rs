@@ -7,19 +7,19 @@ use super::action::{Due, Target};
 use super::error::Error;
 use super::parameters::{AD_INCOME, AD_PERIOD, AD_PLACES, MIN_BID};
 use super::rules::{MAX_CODE, period_end};
-use super::state::CODES;
-use super::words::{keyword, term, word_term, words};
+use super::state::PRODUCT_IDS_BY_CODE;
+use super::words::{normalise_keyword, term_hash, word_term, words};
 use super::{catalogue, shops};
 use crate::growth::{self, Heading};
 use crate::members::{self, Member};
 use crate::modules::prelude::*;
-use crate::wmall::{BIDS, in_wmall, listed_wmall, treasury};
+use crate::wmall::{BIDS_ACCOUNT, listed_wmall, treasury, wmall_amount_part};
 
 /// The advertising auctions that take bids or whose advertisements are showing, keyed by a hash of
 /// their target and their start time.
 pub(super) const AD_AUCTIONS: Table<Position, Auction> = Table::new(MALL_MODULE, "auctions");
 /// The positions of the auctions in which each merchant has a bid.
-const BIDDING: Table<Position, u128> = Table::new(MALL_MODULE, "bidding");
+const AUCTIONS_BY_BIDDER: Table<Position, u128> = Table::new(MALL_MODULE, "bidding");
 
 /// A merchant's bid. Amounts are in units of WMALL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -66,7 +66,7 @@ pub struct Auction {
 impl Auction {
     /// Returns how much of a bid's WMALL the mall still holds: all of it until the auction is
     /// decided, and then only the winner's price, unless that went to the treasury.
-    pub(super) fn held(&self, bid: &Bid) -> u64 {
+    pub(super) fn escrowed_amount(&self, bid: &Bid) -> u64 {
         match (self.is_decided, self.is_income) {
             (false, _) => bid.units,
             (true, false) => bid.price,
@@ -77,52 +77,52 @@ impl Auction {
 
 /// Returns the target with its keyword normalised as for search, or `None` if the keyword is not
 /// one word.
-pub(super) fn normalised(target: &Target, protocol: u16) -> Option<Target> {
+pub(super) fn normalise_target(target: &Target, protocol: u16) -> Option<Target> {
     let Target::Keyword(text) = target else {
         return Some(Target::Banner);
     };
 
     let word = if Rule::SearchOutsideState.is_active(protocol) {
-        keyword(text)
+        normalise_keyword(text)
     } else {
         <[String; 1]>::try_from(words(text)).ok().map(|[word]| word)
     };
-    word.filter(|_| is_text(text, MAX_CODE))
+    word.filter(|_| is_valid_text(text, MAX_CODE))
         .map(Target::Keyword)
 }
 
-/// Returns an auction's position in `AD_AUCTIONS`. `target` must be [`normalised`].
+/// Returns an auction's position in `AD_AUCTIONS`. `target` must be [`normalise_target`].
 fn auction_key(target: &Target, from_ms: u64) -> u128 {
     let term = if let Target::Keyword(word) = target {
         word_term(word)
     } else {
-        term("banner", b"")
+        term_hash("banner", b"")
     };
     u128::from(term) << 64 | u128::from(from_ms)
 }
 
-/// Returns the position of a member's bid in `BIDDING`. The start is shortened to seconds, which is
+/// Returns the position of a member's bid in `AUCTIONS_BY_BIDDER`. The start is shortened to seconds, which is
 /// unambiguous because two auctions of a target start at least ten seconds apart.
 fn bidding_key(member: u32, auction: u128) -> Position {
-    position(
+    position_in_group(
         member,
         auction >> 64 << 32 | u128::from((auction as u64 / 1000) as u32),
     )
 }
 
 fn refund_bid(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
-    let pot = context.pot(BIDS);
+    let pot = context.pot(BIDS_ACCOUNT);
     pay(context, &pot, &bid.payer, listed_wmall(context)?, units)?;
-    growth::record_movements(context, [(bid.merchant, Heading::BidsReturned, units)])
+    growth::add_to_monthly_statements(context, [(bid.merchant, Heading::BidsReturned, units)])
 }
 
-/// Removes a bid that has left its auction from `BIDDING`, and refunds the units still held for it.
-fn release(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid) -> Outcome {
+/// Removes a bid that has left its auction from `AUCTIONS_BY_BIDDER`, and refunds the units still held for it.
+fn release_bid(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid) -> Outcome {
     context.delete(
-        &BIDDING,
-        &bidding_key(members::member(context, &bid.merchant)?.id, at),
+        &AUCTIONS_BY_BIDDER,
+        &bidding_key(members::require_member(context, &bid.merchant)?.id, at),
     );
-    refund_bid(context, bid, auction.held(bid))
+    refund_bid(context, bid, auction.escrowed_amount(bid))
 }
 
 /// Returns the position and state of the target's auction for the next period. If the auction is
@@ -147,7 +147,7 @@ fn next_auction(context: &mut Context<'_, '_>, target: Target) -> (u128, Auction
     (at, auction)
 }
 
-pub(super) fn bid(
+pub(super) fn place_bid(
     context: &mut Context<'_, '_>,
     merchant: &Member,
     target: &Target,
@@ -156,21 +156,21 @@ pub(super) fn bid(
 ) -> Outcome {
     let wmall = listed_wmall(context)?;
     let payer = context.sender;
-    let account = shops::load_trading(context, merchant)?.merchant;
-    let target = normalised(target, context.protocol()).ok_or_else(|| {
+    let account = shops::load_shop_taking_orders(context, merchant)?.merchant;
+    let target = normalise_target(target, context.protocol()).ok_or_else(|| {
         context.reject(
             Code::OutOfBounds,
             "a keyword is one word of at most 32 bytes",
         )
     })?;
 
-    let Some(id) = context.get(&CODES, &(account, code.clone())) else {
+    let Some(id) = context.get(&PRODUCT_IDS_BY_CODE, &(account, code.clone())) else {
         let reason = format!(
             "the shop has no product with the code {code:?}; a bid names a product, not a SKU"
         );
         return Err(context.reject(Error::NotForSale.into(), reason));
     };
-    let product = catalogue::product(context, id)?;
+    let product = catalogue::load_product(context, id)?;
     ensure(!product.skus.is_empty(), Error::NotForSale)?;
 
     let (at, mut auction) = next_auction(context, target);
@@ -183,7 +183,7 @@ pub(super) fn bid(
     let lowest = to_beat.map_or(auction.min_bid, |bid| bid.units.saturating_add(1));
     if units < lowest {
         return Err(Error::LowBid {
-            minimum: in_wmall(&lowest),
+            minimum: wmall_amount_part(&lowest),
         }
         .into());
     }
@@ -201,18 +201,18 @@ pub(super) fn bid(
         .then(|| auction.bids.pop());
     own.iter()
         .chain(&displaced.flatten())
-        .try_for_each(|bid| release(context, at, &auction, bid))?;
+        .try_for_each(|bid| release_bid(context, at, &auction, bid))?;
 
-    let pot = context.pot(BIDS);
+    let pot = context.pot(BIDS_ACCOUNT);
     pay(context, &payer, &pot, wmall, units)?;
-    growth::record_movements(context, [(account, Heading::BidsPlaced, units)])?;
-    context.put(&BIDDING, &bidding_key(merchant.id, at), &at);
+    growth::add_to_monthly_statements(context, [(account, Heading::BidsPlaced, units)])?;
+    context.put(&AUCTIONS_BY_BIDDER, &bidding_key(merchant.id, at), &at);
     context.put(&AD_AUCTIONS, &Position(at), &auction);
     Ok(())
 }
 
 /// Decides an auction at the start of its period, and removes it at the end.
-pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
+pub(super) fn decide_or_end_auction(context: &mut Context<'_, '_>, at: u128) -> Outcome {
     let mut auction = context
         .get(&AD_AUCTIONS, &Position(at))
         .ok_or(Code::Malformed)?;
@@ -222,14 +222,14 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
         return auction
             .bids
             .iter()
-            .try_for_each(|bid| release(context, at, &auction, bid));
+            .try_for_each(|bid| release_bid(context, at, &auction, bid));
     }
 
     if context.is_active(Rule::Freezes) {
         let is_frozen =
             |bid: &mut Bid| context.is_suspended(&bid.merchant) || context.is_suspended(&bid.payer);
         for bid in Vec::from_iter(auction.bids.extract_if(.., is_frozen)) {
-            release(context, at, &auction, &bid)?;
+            release_bid(context, at, &auction, &bid)?;
         }
     }
 
@@ -246,16 +246,19 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
         .bids
         .split_off(auction.bids.len().min(auction.places.into()))
     {
-        release(context, at, &auction, &loser)?;
+        release_bid(context, at, &auction, &loser)?;
     }
 
     for (bid, price) in auction.bids.iter_mut().zip(prices) {
         bid.price = price;
         refund_bid(context, bid, bid.units.saturating_sub(price))?;
-        let pot = context.pot(BIDS);
+        let pot = context.pot(BIDS_ACCOUNT);
         let income = if auction.is_income { price } else { 0 };
         pay(context, &pot, &treasury(), listed_wmall(context)?, income)?;
-        growth::record_movements(context, [(bid.merchant, Heading::AdvertisingPaid, income)])?;
+        growth::add_to_monthly_statements(
+            context,
+            [(bid.merchant, Heading::AdvertisingPaid, income)],
+        )?;
     }
 
     auction.is_decided = true;
@@ -264,12 +267,12 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
     Ok(())
 }
 
-/// Returns the running and the open auction of a target, which must be [`normalised`].
+/// Returns the running and the open auction of a target, which must be [`normalise_target`].
 pub(super) fn auctions_of_target(
     state: Reader<'_>,
     target: &Target,
 ) -> Result<Vec<Auction>, StateError> {
-    page(
+    read_page(
         state,
         &AD_AUCTIONS,
         auction_key(target, 0)..=auction_key(target, u64::MAX),
@@ -277,7 +280,7 @@ pub(super) fn auctions_of_target(
     )
 }
 
-/// Returns the winning bids of a target's running auction. `target` must be [`normalised`].
+/// Returns the winning bids of a target's running auction. `target` must be [`normalise_target`].
 pub(super) fn winners(state: Reader<'_>, target: &Target) -> Result<Vec<Bid>, StateError> {
     let running = auctions_of_target(state, target)?
         .into_iter()
@@ -289,7 +292,12 @@ pub(super) fn auctions_of_member(
     state: Reader<'_>,
     member: u32,
 ) -> Result<Vec<Auction>, StateError> {
-    let all = page(state, &BIDDING, positions(member, 0), PAGE)?;
+    let all = read_page(
+        state,
+        &AUCTIONS_BY_BIDDER,
+        group_range_from(member, 0),
+        PAGE,
+    )?;
     all.into_iter()
         .filter_map(|at| state.get(&AD_AUCTIONS, &Position(at)).transpose())
         .collect()

@@ -9,8 +9,8 @@ use super::rules::{
     MAX_ATTRIBUTES, MAX_CODE, MAX_IMAGES, MAX_LISTINGS, MAX_RETURN_DAYS, MAX_TITLE, MAX_VARIANTS,
 };
 use super::state::{
-    Attribute, CATALOGUES, CODES, Details, ITEMS, Item, LAST_PRODUCT, PRODUCTS, Product, Ratings,
-    Stock, listed_item,
+    Attribute, CATALOGUES, Details, ITEMS, LAST_PRODUCT, PRODUCT_IDS_BY_CODE, PRODUCTS, Product,
+    Ratings, Stock, StoredVariant, listed_item,
 };
 use super::words::{category_term, words};
 use super::{index, shops};
@@ -36,11 +36,11 @@ impl Variant {
     pub fn check(&self) -> Result<(), &'static str> {
         check_rules([
             (
-                is_text(&self.sku, MAX_CODE),
+                is_valid_text(&self.sku, MAX_CODE),
                 "a SKU has 1 to 32 bytes, on one line",
             ),
             (
-                self.name.is_empty() || is_text(&self.name, MAX_CODE),
+                self.name.is_empty() || is_valid_text(&self.name, MAX_CODE),
                 "a variant's name has at most 32 bytes, on one line",
             ),
             (
@@ -71,22 +71,22 @@ impl Listing {
         } = &self.details;
         let count = self.variants.len();
         let is_attribute = |Attribute { name, value }: &Attribute| {
-            is_text(name, MAX_CODE) && is_text(value, MAX_TITLE)
+            is_valid_text(name, MAX_CODE) && is_valid_text(value, MAX_TITLE)
         };
         let skus = BTreeSet::from_iter(self.variants.iter().map(|variant| &variant.sku));
 
         self.variants.iter().try_for_each(Variant::check)?;
         check_rules([
             (
-                is_text(code, MAX_CODE),
+                is_valid_text(code, MAX_CODE),
                 "a product code has 1 to 32 bytes, on one line",
             ),
             (
-                is_text(name, MAX_TITLE),
+                is_valid_text(name, MAX_TITLE),
                 "a product's name has 1 to 128 bytes, on one line",
             ),
             (
-                is_text(category, MAX_CODE) && !words(category).is_empty(),
+                is_valid_text(category, MAX_CODE) && !words(category).is_empty(),
                 "a category has a word, and at most 32 bytes",
             ),
             (
@@ -106,7 +106,7 @@ impl Listing {
     }
 }
 
-pub(super) fn product(context: &Context<'_, '_>, id: u32) -> Outcome<Product> {
+pub(super) fn load_product(context: &Context<'_, '_>, id: u32) -> Outcome<Product> {
     context
         .get(&PRODUCTS, &Position(id.into()))
         .ok_or(Error::NotForSale.into())
@@ -124,8 +124,12 @@ fn new_product(
         .ok_or(Code::Overflow)?;
 
     context.put(&LAST_PRODUCT, &(), &id);
-    context.put(&CODES, &(merchant.account, details.code.clone()), &id);
-    context.put(&CATALOGUES, &position(merchant.id, id.into()), &id);
+    context.put(
+        &PRODUCT_IDS_BY_CODE,
+        &(merchant.account, details.code.clone()),
+        &id,
+    );
+    context.put(&CATALOGUES, &position_in_group(merchant.id, id.into()), &id);
     Ok(Product {
         id,
         merchant: merchant.account,
@@ -152,10 +156,13 @@ fn list_product(
 
     let category = category_term(&details.category);
     let return_days = details.return_days;
-    let mut product = match context.get(&CODES, &(merchant.account, details.code.clone())) {
+    let mut product = match context.get(
+        &PRODUCT_IDS_BY_CODE,
+        &(merchant.account, details.code.clone()),
+    ) {
         Some(id) => Product {
             details,
-            ..product(context, id)?
+            ..load_product(context, id)?
         },
         None => new_product(context, merchant, details)?,
     };
@@ -168,7 +175,7 @@ fn list_product(
         .filter(|sku| variants.iter().all(|variant| variant.sku != **sku))
     {
         let key = (merchant.account, sku.clone());
-        let item = Item {
+        let item = StoredVariant {
             category,
             return_days,
             ..listed_item(context, &key)?
@@ -187,14 +194,14 @@ fn list_product(
         let key = (merchant.account, sku);
         let existing = context.get(&ITEMS, &key);
         match &existing {
-            Some(Item {
+            Some(StoredVariant {
                 is_listed: true,
                 product: other,
                 ..
             }) if *other != product.id => {
                 return Err(Error::SkuTaken { sku: key.1 }.into());
             }
-            Some(Item {
+            Some(StoredVariant {
                 is_listed: true, ..
             }) => {}
             _ => product.skus.push(key.1.clone()),
@@ -220,10 +227,10 @@ fn list_product(
                 quantity,
                 before: stock.on_hand(),
             });
-            stock.count(context, &key, quantity);
+            stock.record_count(context, &key, quantity);
         }
 
-        let item = Item {
+        let item = StoredVariant {
             product: product.id,
             name,
             is_listed: true,
@@ -237,16 +244,16 @@ fn list_product(
     }
 
     require(context, product.skus.len() <= MAX_VARIANTS, VARIANTS_RULE)?;
-    index::save(context, &product);
+    index::save_product(context, &product);
     Ok(())
 }
 
-pub(super) fn list(
+pub(super) fn list_products(
     context: &mut Context<'_, '_>,
     merchant: &Member,
     products: Vec<Listing>,
 ) -> Outcome {
-    shops::load_trading(context, merchant)?;
+    shops::load_shop_taking_orders(context, merchant)?;
     require(
         context,
         (1..=MAX_LISTINGS).contains(&products.len()),
@@ -280,14 +287,14 @@ pub(super) fn delist(
         .into_iter()
         .map(|sku| (merchant, sku))
     {
-        let item = Item {
+        let item = StoredVariant {
             is_listed: false,
             ..listed_item(context, &key)?
         };
-        let mut product = product(context, item.product)?;
+        let mut product = load_product(context, item.product)?;
         product.skus.retain(|sku| *sku != key.1);
         context.put(&ITEMS, &key, &item);
-        index::save(context, &product);
+        index::save_product(context, &product);
     }
     Ok(())
 }

@@ -90,7 +90,7 @@ impl Charges {
         if returned >= self.goods {
             return self.total();
         }
-        portion(
+        mul_div_floor(
             self.goods.saturating_sub(self.discount),
             returned,
             self.goods,
@@ -102,7 +102,7 @@ impl Charges {
     /// the amount that the ledger pays.
     pub fn shares(&self, lines: &[Line], units: fn(&Line) -> u32) -> Vec<u64> {
         let discounted =
-            |value| portion(self.goods.saturating_sub(self.discount), value, self.goods);
+            |value| mul_div_floor(self.goods.saturating_sub(self.discount), value, self.goods);
         let mut sum = 0u64;
         let share = |line: &Line| {
             let before = discounted(sum);
@@ -161,7 +161,7 @@ impl Cart {
     }
 
     /// Returns the charges at a time, and the pricing of each line.
-    pub(super) fn price(self, at_ms: u64) -> Outcome<(Charges, Vec<Pricing>)> {
+    pub(super) fn compute_charges(self, at_ms: u64) -> Outcome<(Charges, Vec<Pricing>)> {
         let mut charges = Charges::default();
         let mut pricings = Vec::new();
         for (sku, quantity, pricing) in &self.lines {
@@ -170,7 +170,7 @@ impl Cart {
                 .price_at(at_ms)
                 .checked_mul((*quantity).into())
                 .ok_or(Code::Overflow)?;
-            charges.goods = add(charges.goods, value)?;
+            charges.goods = add_checked(charges.goods, value)?;
             pricings.push(pricing);
         }
 
@@ -207,7 +207,7 @@ impl Cart {
         }
 
         // `Charges::total` saturates, so check for overflow here.
-        add(charges.goods, charges.delivery_fee)?;
+        add_checked(charges.goods, charges.delivery_fee)?;
         Ok((charges, pricings))
     }
 }
@@ -229,7 +229,7 @@ pub enum OrderQuote {
 
 impl Cart {
     pub(super) fn quote(self, at_ms: u64) -> OrderQuote {
-        match self.price(at_ms) {
+        match self.compute_charges(at_ms) {
             Ok((charges, _)) => OrderQuote::Charges(charges),
             Err(Failure { code, details }) => OrderQuote::Rejected { code, details },
         }

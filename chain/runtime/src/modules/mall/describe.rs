@@ -4,18 +4,24 @@ use super::action::{Act, Conversion, Movement, Purchase, Step, StockChange, Targ
 use super::policy::{DeliveryMethod, Policy, Verification};
 use super::promotions::{Coupon, Markdown, SalePrice};
 use crate::modules::prelude::*;
-use crate::point::in_point;
-use crate::wmall::in_wmall;
+use crate::point::point_amount_part;
+use crate::wmall::wmall_amount_part;
 
-fn first_few(items: impl ExactSizeIterator<Item: Into<Part>>) -> Part {
-    const SHOWN: usize = 5;
-    let count = items.len().saturating_sub(SHOWN);
+fn truncated_list(items: impl ExactSizeIterator<Item: Into<Part>>) -> Part {
+    const MAX_ITEMS_SHOWN: usize = 5;
+    let count = items.len().saturating_sub(MAX_ITEMS_SHOWN);
     let rest = (count > 0).then(|| message!("and {count} more", count).into());
-    Part::List(items.take(SHOWN).map(Into::into).chain(rest).collect())
+    Part::List(
+        items
+            .take(MAX_ITEMS_SHOWN)
+            .map(Into::into)
+            .chain(rest)
+            .collect(),
+    )
 }
 
-fn goods(lines: &[Units]) -> Part {
-    first_few(
+fn describe_goods(lines: &[Units]) -> Part {
+    truncated_list(
         lines
             .iter()
             .map(|Units { sku, quantity }| message!("{quantity} × {sku}", quantity, sku)),
@@ -35,7 +41,7 @@ fn describe_step(order: u64, step: &Step) -> Description {
         Step::Return { lines, .. } => {
             say!(
                 "[Return|Returned] {goods} of order {order}",
-                goods = goods(lines),
+                goods = describe_goods(lines),
                 order
             )
         }
@@ -51,8 +57,8 @@ fn describe_step(order: u64, step: &Step) -> Description {
         } => say!(
             "[Close|Closed] order {order} with a refund of {refund} and a penalty of {penalty}",
             order,
-            refund = in_point(refund),
-            penalty = in_point(penalty)
+            refund = point_amount_part(refund),
+            penalty = point_amount_part(penalty)
         ),
         Step::Close => say!("[Release|Released] the payment of order {order}", order),
         Step::Rate { sku, stars } => {
@@ -78,21 +84,21 @@ fn describe_purchase(purchase: &Purchase) -> Description {
         message!(
             "converting {amount} to at least {limit}",
             amount,
-            limit = in_point(limit)
+            limit = point_amount_part(limit)
         )
         .into()
     };
-    let price = [in_point(&purchase.max_total)]
+    let price = [point_amount_part(&purchase.max_total)]
         .into_iter()
         .chain(purchase.convert.iter().map(convert));
 
     say!(
         "[Order|Ordered] {goods} from {shop} for at most {price}",
-        goods = goods(&purchase.lines),
+        goods = describe_goods(&purchase.lines),
         shop = purchase.merchant,
         price = Part::list(price)
     )
-    .reference(&purchase.reference)
+    .with_reference(&purchase.reference)
 }
 
 fn describe_location(location: &String) -> Part {
@@ -121,7 +127,7 @@ fn describe_movement(location: Part, movement: &Movement, goods: Part) -> Descri
 
 fn describe_policy(policy: &Policy) -> Description {
     let method = |DeliveryMethod { name, fee, .. }: &DeliveryMethod| {
-        message!("{name} for {fee}", name, fee = in_point(fee))
+        message!("{name} for {fee}", name, fee = point_amount_part(fee))
     };
 
     let mut description = say!("Set the shop's policy");
@@ -163,7 +169,7 @@ fn describe_markdown(Markdown { sku, sale }: &Markdown) -> Message {
     message!(
         "{sku} to {price} from {from} until {until}",
         sku,
-        price = in_point(&price),
+        price = point_amount_part(&price),
         from = describe_start(from_ms),
         until = Time(until_ms)
     )
@@ -179,7 +185,7 @@ fn describe_coupon(coupon: &Coupon) -> Description {
     );
     description.notes.extend(
         [
-            (coupon.min_total > 0).then(|| ("minimum", in_point(&coupon.min_total))),
+            (coupon.min_total > 0).then(|| ("minimum", point_amount_part(&coupon.min_total))),
             coupon.max_uses.map(|uses| ("maximum_uses", uses.into())),
             coupon.per_buyer.map(|uses| ("uses_per_buyer", uses.into())),
         ]
@@ -206,10 +212,11 @@ impl Action for Act {
                 all => say!("[List|Listed] {count} products", count = all.len()),
             }
             .note("shop", merchant),
-            Self::Delist { merchant, skus } => {
-                say!("[Delist|Delisted] {skus}", skus = first_few(skus.iter()))
-                    .note("shop", merchant)
-            }
+            Self::Delist { merchant, skus } => say!(
+                "[Delist|Delisted] {skus}",
+                skus = truncated_list(skus.iter())
+            )
+            .note("shop", merchant),
             Self::Stock {
                 merchant,
                 sku,
@@ -223,7 +230,7 @@ impl Action for Act {
                 StockChange::Set(units) => say!("Set the stock of {sku} to {units}", sku, units),
             }
             .note("shop", merchant)
-            .reference(reference),
+            .with_reference(reference),
             Self::Place(purchase) => describe_purchase(purchase),
             Self::Checkout { purchase, choices } => describe_purchase(purchase)
                 .note("delivery", &choices.method)
@@ -234,7 +241,7 @@ impl Action for Act {
                 markdowns,
             } => say!(
                 "Set the prices of {skus}",
-                skus = first_few(markdowns.iter().map(describe_markdown))
+                skus = truncated_list(markdowns.iter().map(describe_markdown))
             )
             .note("shop", merchant),
             Self::SetServices {
@@ -244,11 +251,11 @@ impl Action for Act {
             } => match is_service {
                 true => say!(
                     "[Mark|Marked] {skus} as services",
-                    skus = first_few(skus.iter())
+                    skus = truncated_list(skus.iter())
                 ),
                 false => say!(
                     "[Mark|Marked] {skus} as goods",
-                    skus = first_few(skus.iter())
+                    skus = truncated_list(skus.iter())
                 ),
             }
             .note("shop", merchant),
@@ -262,9 +269,9 @@ impl Action for Act {
                 movement,
                 lines,
                 reference,
-            } => describe_movement(describe_location(location), movement, goods(lines))
+            } => describe_movement(describe_location(location), movement, describe_goods(lines))
                 .note("shop", merchant)
-                .reference(reference),
+                .with_reference(reference),
             Self::Block {
                 merchant,
                 buyer,
@@ -278,7 +285,7 @@ impl Action for Act {
                 let prices = Part::list(
                     [prices.market, prices.category, prices.product]
                         .iter()
-                        .map(in_point),
+                        .map(point_amount_part),
                 );
                 say!(
                     "[Offer|Offered] reports by market, category and product for {prices}",
@@ -299,21 +306,21 @@ impl Action for Act {
                 ..
             } => say!(
                 "[Buy|Bought] a report by {detail} from {provider} for at most {limit}",
-                detail = Part::term(detail),
+                detail = Part::from_variant_name(detail),
                 provider,
-                limit = in_point(limit)
+                limit = point_amount_part(limit)
             )
             .note("account", member),
             Self::Update { order, step } => describe_step(*order, step),
             Self::Refund { order, refund } => {
-                refund.describe(message!("order {order}", order), in_point)
+                refund.describe(message!("order {order}", order), point_amount_part)
             }
             Self::RefundBill { bill, refund } => {
                 let what = message!("the bill {bill}", bill = &bill.reference);
-                refund.describe(what, |units| bill.show(units))
+                refund.describe(what, |units| bill.format_amount(units))
             }
             Self::SetRules { merchant, rules } => {
-                let term = |is_set| Part::term(if is_set { "yes" } else { "no" });
+                let term = |is_set| Part::from_variant_name(if is_set { "yes" } else { "no" });
                 say!("Set the rules of {merchant}", merchant)
                     .note("return_voids_coupon", term(rules.return_voids_coupon))
                     .note("only_invited_referrers", term(rules.only_invited_referrers))
@@ -330,7 +337,7 @@ impl Action for Act {
                 };
                 say!(
                     "Bid {amount} to advertise {product} with {place}",
-                    amount = in_wmall(units),
+                    amount = wmall_amount_part(units),
                     product,
                     place
                 )
@@ -340,7 +347,7 @@ impl Action for Act {
                 merchant, limit, ..
             } => say!(
                 "[Buy|Bought] a market report for at most {limit}",
-                limit = in_point(limit)
+                limit = point_amount_part(limit)
             )
             .note("shop", merchant),
         }

@@ -9,24 +9,24 @@ use super::charges::Charges;
 use super::error::Error;
 use super::inventory::StockBin;
 use super::order::{
-    BOUGHT, Change, DISPUTED, HANDLING, LINES, Line, OPEN, ORDERS, Order, OrderHandling,
-    OrderState, Payout, SALES, sale_position, shop_order_position,
+    CLOSED_ORDERS, Change, DISPUTED_ORDERS, LINES, Line, OPEN_ORDERS, ORDER_HANDLING, ORDERS,
+    Order, OrderHandling, OrderState, Payout, QUANTITY_BOUGHT, sale_position, shop_order_position,
 };
 use super::state::{ITEMS, Stock};
 use super::{promotions, providers, reports, trust};
 use crate::growth::{self, Heading};
 use crate::members::{self, Member};
 use crate::modules::prelude::*;
-use crate::point::point;
-use crate::points::{award_purchase, program};
-use crate::settlement::{Sale, check_standing, record_sale};
-use crate::wmall::{ESCROW, pay_income};
+use crate::point::point_asset_id;
+use crate::points::{award_purchase, load_program};
+use crate::settlement::{Sale, check_good_standing, record_sale};
+use crate::wmall::{ESCROW_ACCOUNT, pay_income};
 
 /// The units in one POINT.
 const ONE_POINT: u128 = 10_000;
 
 /// An order loaded for modification. `save` writes back the order and its lines.
-pub(super) struct Escrow<'c, 'a, 'b> {
+pub(super) struct OrderEditor<'c, 'a, 'b> {
     pub(super) context: &'c mut Context<'a, 'b>,
     pub(super) order: Order,
     pub(super) lines: Vec<Line>,
@@ -41,7 +41,7 @@ pub(super) fn move_units(from: &mut u64, to: &mut u64, units: u32) {
     *to = to.saturating_add(units.into());
 }
 
-impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
+impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
     pub(super) fn load(
         context: &'c mut Context<'a, 'b>,
         id: u64,
@@ -56,13 +56,13 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             None
         };
         let order = order.ok_or(Error::UnknownOrder)?;
-        let merchant = members::member(context, &order.merchant)?;
+        let merchant = members::require_member(context, &order.merchant)?;
 
         let mut charges = Charges::plain(&order);
         let mut handling = OrderHandling::default();
         if context.is_active(Rule::ShopPolicies) {
             charges = trust::ensure_order_recorded(context, merchant.id, &order);
-            handling = context.get(&HANDLING, &at).unwrap_or_default();
+            handling = context.get(&ORDER_HANDLING, &at).unwrap_or_default();
         }
 
         let mut this = Self {
@@ -82,7 +82,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     /// Returns the id under which the order counts towards the per-buyer limits on goods and
     /// coupons: the buyer's pseudonym if it has one, or else its account.
-    fn person(&self) -> AccountId {
+    fn buyer_id_for_limits(&self) -> AccountId {
         self.handling.pseudonym.unwrap_or(self.order.buyer)
     }
 
@@ -100,7 +100,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     }
 
     /// Enters a state, and replaces the deadline. A deadline of `None` finishes the order.
-    fn enter(&mut self, state: OrderState, deadline_ms: Option<u64>, note: String) {
+    fn enter_state(&mut self, state: OrderState, deadline_ms: Option<u64>, note: String) {
         let Self {
             context,
             order,
@@ -113,10 +113,10 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             context.cancel(Position(order.timer));
         }
         if order.state == OrderState::Disputed {
-            context.delete(&DISPUTED, &at);
+            context.delete(&DISPUTED_ORDERS, &at);
         }
         if state == OrderState::Disputed {
-            context.put(&DISPUTED, &at, &order.id);
+            context.put(&DISPUTED_ORDERS, &at, &order.id);
         }
 
         match deadline_ms {
@@ -126,8 +126,8 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
                     .0
             }
             None => {
-                context.delete(&OPEN, &shop_order_position(merchant.id, order.id));
-                super::prune::schedule(context, order.id);
+                context.delete(&OPEN_ORDERS, &shop_order_position(merchant.id, order.id));
+                super::prune::schedule_pruning(context, order.id);
             }
         }
 
@@ -159,7 +159,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         length: &ModuleParameter,
         note: String,
     ) {
-        self.enter(state, Some(deadline_after(self.context, length)), note);
+        self.enter_state(state, Some(deadline_after(self.context, length)), note);
     }
 
     /// Gives the current state a new deadline, after its timer has run.
@@ -173,7 +173,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     }
 
     /// Enters the state in which the order waits for the last return period to end.
-    pub(super) fn receive(&mut self) {
+    pub(super) fn mark_received(&mut self) {
         let days = self
             .lines
             .iter()
@@ -182,8 +182,8 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             .max();
         let deadline_ms = self
             .order
-            .period_end_ms(days.unwrap_or(0), self.context.time.0);
-        self.enter(OrderState::Received, Some(deadline_ms), String::new());
+            .return_period_end_ms(days.unwrap_or(0), self.context.time.0);
+        self.enter_state(OrderState::Received, Some(deadline_ms), String::new());
     }
 
     /// For each order line, applies `change` to the variant's stock with the quantity that `units`
@@ -207,7 +207,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             if let Some(item) = self.context.get(&ITEMS, variant) {
                 let mut stock = bin.get(self.context, &item)?;
                 change(&mut stock, units(line));
-                stock.cover_missing(self.context, &bin.key());
+                stock.make_up_shortage(self.context, &bin.key());
                 bin.put(self.context, &item, stock);
             }
         }
@@ -223,41 +223,45 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             .filter(|refunded| *refunded <= self.order.total);
         self.order.refunded = refunded.ok_or(Code::OutOfBounds)?;
 
-        let escrow = self.context.pot(ESCROW);
-        let point = point(self.context)?;
+        let escrow = self.context.pot(ESCROW_ACCOUNT);
+        let point = point_asset_id(self.context)?;
         pay(self.context, &escrow, &self.order.buyer, point, units)
     }
 
     /// Subtracts the quantity that `units` selects from what the buyer has bought of each limited
     /// variant, so that the buyer can order that quantity again.
-    pub(super) fn release_limits(&mut self, units: fn(&Line) -> u32) {
+    pub(super) fn restore_buyer_limits(&mut self, units: fn(&Line) -> u32) {
         for line in self
             .lines
             .iter()
             .filter(|line| line.is_limited && units(line) > 0)
         {
-            let key = (self.order.merchant, line.sku.clone(), self.person());
+            let key = (
+                self.order.merchant,
+                line.sku.clone(),
+                self.buyer_id_for_limits(),
+            );
             match self
                 .context
-                .get(&BOUGHT, &key)
+                .get(&QUANTITY_BOUGHT, &key)
                 .unwrap_or(0)
                 .saturating_sub(units(line))
             {
-                0 => self.context.delete(&BOUGHT, &key),
-                left => self.context.put(&BOUGHT, &key, &left),
+                0 => self.context.delete(&QUANTITY_BOUGHT, &key),
+                left => self.context.put(&QUANTITY_BOUGHT, &key, &left),
             }
         }
     }
 
     /// Finishes an order that was not shipped.
-    pub(super) fn abandon(&mut self, state: OrderState, note: String) -> Outcome {
+    pub(super) fn cancel_unshipped(&mut self, state: OrderState, note: String) -> Outcome {
         self.move_stock(Line::kept, |stock, units| {
             move_units(&mut stock.reserved, &mut stock.available, units)
         })?;
-        self.release_limits(Line::kept);
+        self.restore_buyer_limits(Line::kept);
 
-        let person = self.person();
-        promotions::count_use(
+        let person = self.buyer_id_for_limits();
+        promotions::adjust_coupon_uses(
             self.context,
             self.merchant.id,
             &self.charges.coupon,
@@ -266,7 +270,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         )?;
 
         self.refund(self.order.kept())?;
-        self.enter(state, None, note);
+        self.enter_state(state, None, note);
         Ok(())
     }
 
@@ -277,7 +281,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     /// Pays `units` for the goods that are `returning`, and counts them as returned.
     pub(super) fn refund_returning(&mut self, units: u64) -> Outcome {
-        self.release_limits(|line| line.returning);
+        self.restore_buyer_limits(|line| line.returning);
         self.refund(units)?;
         for line in &mut self.lines {
             line.returned = line
@@ -289,7 +293,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     /// Awards the points for `paid` units of POINT, and returns their units. A merchant that may not create points
     /// now awards none.
-    fn award(&mut self, paid: u64) -> Outcome<u64> {
+    fn award_points(&mut self, paid: u64) -> Outcome<u64> {
         let Self {
             context,
             order,
@@ -298,19 +302,19 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         } = self;
         let units = u64::try_from(u128::from(paid).saturating_mul(order.earn.into()) / ONE_POINT)
             .unwrap_or(0);
-        let asset = program(context, &order.merchant)
+        let asset = load_program(context, &order.merchant)
             .ok()
             .and_then(|program| context.asset(program.asset));
         let fits = asset.is_some_and(|asset| asset.supply.checked_add(units).is_some());
 
-        if units == 0 || !fits || check_standing(context, merchant).is_err() {
+        if units == 0 || !fits || check_good_standing(context, merchant).is_err() {
             return Ok(0);
         }
         award_purchase(context, &order.merchant, &order.buyer, units).map(|()| units)
     }
 
     /// Pays out what is left in escrow. A pending return is dropped.
-    pub(super) fn close(&mut self, note: String) -> Outcome {
+    pub(super) fn close_and_pay_out(&mut self, note: String) -> Outcome {
         self.lines.iter_mut().for_each(|line| line.returning = 0);
         let kept = self.order.kept();
         if kept > 0 && self.context.is_active(Rule::Freezes) {
@@ -329,16 +333,16 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             ..
         } = self.order.clone();
         let paid_for_goods = kept.saturating_sub(self.charges.delivery_fee);
-        let fee = portion(kept, self.order.fee_bps.into(), BPS);
-        let commission = portion(paid_for_goods, self.order.referral_bps.into(), BPS);
+        let fee = mul_div_floor(kept, self.order.fee_bps.into(), BPS);
+        let commission = mul_div_floor(paid_for_goods, self.order.referral_bps.into(), BPS);
         let proceeds = kept.saturating_sub(fee).saturating_sub(commission);
 
-        let escrow = self.context.pot(ESCROW);
-        let point = point(self.context)?;
+        let escrow = self.context.pot(ESCROW_ACCOUNT);
+        let point = point_asset_id(self.context)?;
         pay(self.context, &escrow, &merchant, point, proceeds)?;
 
         let (second, bps) = self.handling.second_level.unwrap_or((merchant, 0));
-        let second_commission = portion(commission, bps.into(), BPS);
+        let second_commission = mul_div_floor(commission, bps.into(), BPS);
         for (to, units) in [
             (
                 referrer.unwrap_or(merchant),
@@ -347,16 +351,16 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             (second, second_commission),
         ] {
             pay(self.context, &escrow, &to, point, units)?;
-            growth::record_movements(self.context, [(to, Heading::Commissions, units)])?;
+            growth::add_to_monthly_statements(self.context, [(to, Heading::Commissions, units)])?;
         }
 
         pay_income(self.context, &escrow, Some(merchant), fee)?;
-        growth::count_fee(self.context, merchant, Some(self.order.buyer), fee)?;
+        growth::reward_fee_payment(self.context, merchant, Some(self.order.buyer), fee)?;
         self.order.payout = Some(Payout {
             proceeds,
             fee,
             commission,
-            points: self.award(paid_for_goods)?,
+            points: self.award_points(paid_for_goods)?,
         });
 
         record_sale(
@@ -371,7 +375,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             },
         )?;
         self.context.put(
-            &SALES,
+            &CLOSED_ORDERS,
             &sale_position(self.merchant.id, self.context.time.0, id),
             &id,
         );
@@ -384,7 +388,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         }
 
         let is_returned = self.lines.iter().all(|line| line.kept() == 0);
-        self.enter(
+        self.enter_state(
             if is_returned {
                 OrderState::Returned
             } else {

@@ -6,16 +6,17 @@ use std::collections::BTreeSet;
 
 use super::action::Due;
 use super::state::{PRODUCTS, Product};
-use super::words::{category_term, term, word_term, words};
+use super::words::{category_term, term_hash, word_term, words};
 use crate::modules::prelude::*;
 
 /// The search index. Each key is a term, followed by the [`rank`] of a product.
-const INDEX: Table<Position, ()> = Table::new(MALL_MODULE, "index");
+const LEGACY_SEARCH_INDEX: Table<Position, ()> = Table::new(MALL_MODULE, "index");
 /// The categories that have ever had a product, by term.
 pub(super) const CATEGORIES: Table<Position, Category> = Table::new(MALL_MODULE, "categories");
 /// An index of the non-empty categories, with the most products first. Each value is the hash of a
 /// category's name.
-pub(super) const BY_SIZE: Table<Position, u64> = Table::new(MALL_MODULE, "category-sizes");
+pub(super) const CATEGORIES_BY_SIZE: Table<Position, u64> =
+    Table::new(MALL_MODULE, "category-sizes");
 
 /// Maximum number of a product's words that are indexed.
 const MAX_WORDS: usize = 24;
@@ -35,7 +36,7 @@ pub struct Category {
 /// Returns the search index term under which all products of `merchant` are filed. For `None`,
 /// returns the term under which every product of the mall is filed.
 fn shop_term(merchant: Option<&AccountId>) -> u64 {
-    term("shop", merchant.map_or(&[], |merchant| &merchant.0))
+    term_hash("shop", merchant.map_or(&[], |merchant| &merchant.0))
 }
 
 /// Returns a product's sort key: best rating first, then oldest first. The lower 32 bits are the
@@ -44,11 +45,11 @@ pub(super) fn rank(product: &Product) -> u64 {
     500u64.saturating_sub(product.ratings.score()) << 32 | u64::from(product.id)
 }
 
-fn key(term: u64, rank: u64) -> u128 {
+fn index_key(term: u64, rank: u64) -> u128 {
     u128::from(term) << 64 | u128::from(rank)
 }
 
-fn keys(product: &Product) -> BTreeSet<u128> {
+fn index_keys_of(product: &Product) -> BTreeSet<u128> {
     let details = &product.details;
     let mut terms = BTreeSet::new();
     let values = details.attributes.iter().map(|attribute| &attribute.value);
@@ -69,7 +70,7 @@ fn keys(product: &Product) -> BTreeSet<u128> {
     ]);
     terms
         .into_iter()
-        .map(|term| key(term, rank(product)))
+        .map(|term| index_key(term, rank(product)))
         .collect()
 }
 
@@ -77,14 +78,14 @@ fn keys(product: &Product) -> BTreeSet<u128> {
 fn adjust_category_size(context: &mut Context<'_, '_>, name: &str, change: i32) {
     let term = category_term(name);
     let at = Position(term.into());
-    let by_size = |products: u32| Position(key((!products).into(), term));
+    let by_size = |products: u32| Position(index_key((!products).into(), term));
 
     let known = context
         .get(&CATEGORIES, &at)
         .filter(|known| known.products > 0);
     known
         .iter()
-        .for_each(|known| context.delete(&BY_SIZE, &by_size(known.products)));
+        .for_each(|known| context.delete(&CATEGORIES_BY_SIZE, &by_size(known.products)));
 
     let Category { name, products } = known.unwrap_or(Category {
         name: name.into(),
@@ -92,13 +93,13 @@ fn adjust_category_size(context: &mut Context<'_, '_>, name: &str, change: i32) 
     });
     let products = products.saturating_add_signed(change);
     if products > 0 {
-        context.put(&BY_SIZE, &by_size(products), &term);
+        context.put(&CATEGORIES_BY_SIZE, &by_size(products), &term);
     }
     context.put(&CATEGORIES, &at, &Category { name, products });
 }
 
 /// Stores a product, and updates the index and the categories.
-pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
+pub(super) fn save_product(context: &mut Context<'_, '_>, product: &Product) {
     let at = Position(product.id.into());
     let before = context.get(&PRODUCTS, &at);
     let listed =
@@ -107,13 +108,13 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
     let [old, new] = listed.map(|product| {
         product
             .filter(|_| !context.is_active(Rule::SearchOutsideState))
-            .map(keys)
+            .map(index_keys_of)
             .unwrap_or_default()
     });
     old.difference(&new)
-        .for_each(|key| context.delete(&INDEX, &Position(*key)));
+        .for_each(|key| context.delete(&LEGACY_SEARCH_INDEX, &Position(*key)));
     new.difference(&old)
-        .for_each(|key| context.put(&INDEX, &Position(*key), &()));
+        .for_each(|key| context.put(&LEGACY_SEARCH_INDEX, &Position(*key), &()));
 
     for (product, change) in listed.into_iter().zip([-1, 1]) {
         product.inspect(|product| adjust_category_size(context, &product.details.category, change));
@@ -123,8 +124,9 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
 
 /// Deletes one batch of index entries, and schedules another batch if more may remain.
 pub(super) fn drop_batch(context: &mut Context<'_, '_>) {
-    let part = context.scan(&INDEX, 0..=u128::MAX, DROP_BATCH_SIZE);
-    part.iter().for_each(|(at, ())| context.delete(&INDEX, at));
+    let part = context.scan(&LEGACY_SEARCH_INDEX, 0..=u128::MAX, DROP_BATCH_SIZE);
+    part.iter()
+        .for_each(|(at, ())| context.delete(&LEGACY_SEARCH_INDEX, at));
     if part.len() == DROP_BATCH_SIZE {
         context.schedule(context.time, encode(&Due::DropIndex));
     }
@@ -140,10 +142,10 @@ pub(super) fn is_consistent(state: Reader<'_>, products: &[Product]) -> Result<b
         products
             .iter()
             .filter(|one| !one.skus.is_empty())
-            .flat_map(keys),
+            .flat_map(index_keys_of),
     );
     Ok(state
-        .scan(&INDEX, 0..=u128::MAX, usize::MAX)?
+        .scan(&LEGACY_SEARCH_INDEX, 0..=u128::MAX, usize::MAX)?
         .into_iter()
         .map(|(key, ())| key.0)
         .eq(expected))

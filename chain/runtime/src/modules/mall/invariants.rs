@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::charges::{CHARGES, Charges};
 use super::index;
 use super::inventory::StockBin;
-use super::order::{HANDLING, LINES, OPEN, ORDERS, Order};
+use super::order::{LINES, OPEN_ORDERS, ORDER_HANDLING, ORDERS, Order};
 use super::state::{ITEMS, PRODUCTS, Stock};
 
 use crate::modules::prelude::*;
@@ -21,7 +21,7 @@ fn is_settled(order: &Order) -> bool {
 }
 
 pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, StateError> {
-    let products = all(state, &PRODUCTS)?;
+    let products = read_all_values(state, &PRODUCTS)?;
     let listed = products.iter().flat_map(|product| {
         product
             .skus
@@ -32,7 +32,7 @@ pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, State
 
     let mut open = 0usize;
     let mut are_settled = true;
-    for order in each(state, &ORDERS, 0..=u128::MAX) {
+    for order in iter_values(state, &ORDERS, 0..=u128::MAX) {
         let order = &order?;
         open = open.saturating_add(order.deadline_ms.is_some().into());
         are_settled &= is_settled(order);
@@ -44,7 +44,7 @@ pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, State
         let charges = state
             .get(&CHARGES, &at)?
             .unwrap_or_else(|| Charges::plain(order));
-        let handling = state.get(&HANDLING, &at)?.unwrap_or_default();
+        let handling = state.get(&ORDER_HANDLING, &at)?.unwrap_or_default();
         if charges.total() != order.total {
             return Ok(Some(format!(
                 "the charges of order {} differ from its total",
@@ -93,7 +93,7 @@ pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, State
             "an order has paid out another amount than it received",
         ),
         (
-            open == all(state, &OPEN)?.len(),
+            open == read_all_values(state, &OPEN_ORDERS)?.len(),
             "the index of open orders differs from the orders",
         ),
         (

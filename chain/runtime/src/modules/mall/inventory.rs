@@ -1,12 +1,12 @@
 //! Stock by location, and the records of its changes. The main stock of a variant is stored in its
-//! `Item`.
+//! `StoredVariant`.
 
 use super::action::{Movement, StockChange, Units};
 use super::error::Error;
 use super::policy::Policy;
-use super::promotions::check_batch;
+use super::promotions::check_batch_size;
 use super::rules::PAGE_SIZE;
-use super::state::{ITEMS, Item, Stock, listed_item};
+use super::state::{ITEMS, Stock, StoredVariant, listed_item};
 use crate::members::Member;
 use crate::modules::prelude::*;
 
@@ -16,7 +16,7 @@ const LOCAL_STOCK: Table<(AccountId, String), Stock> = Table::new(MALL_MODULE, "
 const USED_LOCATIONS: Table<AccountId, Vec<String>> = Table::new(MALL_MODULE, "used-locations");
 const MAX_USED_LOCATIONS: usize = 64;
 /// Each shop's records, newest first.
-const RECORDS: Table<Position, StockRecord> = Table::new(MALL_MODULE, "stock-records");
+const STOCK_RECORDS: Table<Position, StockRecord> = Table::new(MALL_MODULE, "stock-records");
 const LAST_RECORD: Table<u32, u64> = Table::new(MALL_MODULE, "last-stock-record");
 /// Number of a shop's records that stay in the state.
 const RETAINED_RECORDS: u64 = 1024;
@@ -42,7 +42,7 @@ impl StockBin<'_> {
         )
     }
 
-    pub(super) fn get(&self, state: &impl StateSource, item: &Item) -> Read<Stock> {
+    pub(super) fn get(&self, state: &impl StateSource, item: &StoredVariant) -> Read<Stock> {
         Ok(if self.location.is_empty() {
             item.stock
         } else {
@@ -50,12 +50,12 @@ impl StockBin<'_> {
         })
     }
 
-    pub(super) fn put(&self, context: &mut Context<'_, '_>, item: &Item, stock: Stock) {
+    pub(super) fn put(&self, context: &mut Context<'_, '_>, item: &StoredVariant, stock: Stock) {
         match self.location {
             "" => context.put(
                 &ITEMS,
                 self.variant,
-                &Item {
+                &StoredVariant {
                     stock,
                     ..item.clone()
                 },
@@ -65,7 +65,7 @@ impl StockBin<'_> {
     }
 
     /// Applies a change to the stock, and returns the units that were on hand before it.
-    pub(super) fn change(
+    pub(super) fn apply_change(
         &self,
         context: &mut Context<'_, '_>,
         change: StockChange,
@@ -76,7 +76,7 @@ impl StockBin<'_> {
 
         let mut stock = before;
         match change {
-            StockChange::Add(units) => stock.set_available(add(available, units.into())?),
+            StockChange::Add(units) => stock.set_available(add_checked(available, units.into())?),
             StockChange::Remove(units) => {
                 let short = || Error::OutOfStock {
                     sku: self.variant.1.clone(),
@@ -85,10 +85,10 @@ impl StockBin<'_> {
                 };
                 stock.set_available(available.checked_sub(units.into()).ok_or_else(short)?)
             }
-            StockChange::Set(units) => stock.count(context, &self.key(), units),
+            StockChange::Set(units) => stock.record_count(context, &self.key(), units),
         }
 
-        stock.cover_missing(context, &self.key());
+        stock.make_up_shortage(context, &self.key());
         self.put(context, &item, stock);
         Ok(before.on_hand())
     }
@@ -151,7 +151,7 @@ fn register_location(
 }
 
 fn record_position(shop: u32, number: u64) -> Position {
-    position(shop, (!number).into())
+    position_in_group(shop, (!number).into())
 }
 
 impl StockRecord {
@@ -183,9 +183,9 @@ impl StockRecord {
             .unwrap_or(0)
             .saturating_add(1);
         context.put(&LAST_RECORD, &shop, &self.number);
-        context.put(&RECORDS, &record_position(shop, self.number), &self);
+        context.put(&STOCK_RECORDS, &record_position(shop, self.number), &self);
         context.delete(
-            &RECORDS,
+            &STOCK_RECORDS,
             &record_position(shop, self.number.saturating_sub(RETAINED_RECORDS)),
         );
     }
@@ -197,7 +197,7 @@ impl StockRecord {
         shop: &Member,
         lines: &[Units],
     ) -> Outcome {
-        check_batch(context, lines.len())?;
+        check_batch_size(context, lines.len())?;
         match &self.movement {
             // Stock can still leave a location that was removed from the policy.
             Movement::WriteOff | Movement::MoveTo(_)
@@ -234,9 +234,9 @@ impl StockRecord {
                 variant,
                 location: &self.location,
             }
-            .change(context, change)?;
+            .apply_change(context, change)?;
             if let Movement::MoveTo(location) = &self.movement {
-                StockBin { variant, location }.change(context, StockChange::Add(quantity))?;
+                StockBin { variant, location }.apply_change(context, StockChange::Add(quantity))?;
             }
 
             self.lines.push(RecordedUnits {
@@ -252,10 +252,10 @@ impl StockRecord {
 }
 
 pub(super) fn records(state: Reader<'_>, shop: u32, before: Option<u64>) -> Read<Vec<StockRecord>> {
-    page(
+    read_page(
         state,
-        &RECORDS,
-        positions(shop, before.map_or(0, |number| !number.saturating_sub(1))),
+        &STOCK_RECORDS,
+        group_range_from(shop, before.map_or(0, |number| !number.saturating_sub(1))),
         PAGE_SIZE,
     )
 }
@@ -274,7 +274,7 @@ pub struct LocalStock {
 
 /// Returns the stock of these variants at each location, omitting named locations whose counts are
 /// all 0.
-pub(super) fn levels(
+pub(super) fn stock_levels(
     state: Reader<'_>,
     merchant: AccountId,
     skus: Vec<String>,

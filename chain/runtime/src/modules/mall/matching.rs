@@ -14,11 +14,11 @@ use super::words::{category_term, words};
 use crate::modules::prelude::*;
 
 /// Maximum length of a search in characters.
-pub(super) const MAX_TEXT: usize = 256;
+pub(super) const MAX_QUERY_CHARS: usize = 256;
 /// Maximum number of words or Chinese characters that count in a search.
 const MAX_WORDS: usize = 16;
 /// The term that every product has. It cannot collide with a word, because no word contains `§`.
-const ANY: &str = "§";
+const MATCH_ALL_TERM: &str = "§";
 
 /// Alternative terms, of which a product must have at least one. The only ASCII characters in a
 /// term are letters and digits.
@@ -44,7 +44,7 @@ impl SearchIndex for Reader<'_> {
                 .all(|clause| clause.iter().any(|term| terms.contains(term)))
         };
         let ranks = BTreeSet::from_iter(
-            all(*self, &PRODUCTS)?
+            read_all_values(*self, &PRODUCTS)?
                 .iter()
                 .filter(matches)
                 .map(Product::search_rank),
@@ -56,7 +56,7 @@ impl SearchIndex for Reader<'_> {
 /// Normalises case and character width, splits the text at separators, and returns the words of
 /// each piece. A piece has several words if it contains Chinese or Japanese characters, which count
 /// as one word each.
-fn runs(text: &str) -> Vec<Vec<String>> {
+fn split_into_word_runs(text: &str) -> Vec<Vec<String>> {
     let folded = String::from_iter(text.nfkc().flat_map(char::to_lowercase));
     folded
         .split(super::words::ends_word)
@@ -65,9 +65,9 @@ fn runs(text: &str) -> Vec<Vec<String>> {
         .collect()
 }
 
-/// Like `runs`, but truncated to `MAX_TEXT` characters and `MAX_WORDS` words.
-fn searched_runs(text: &str) -> Vec<Vec<String>> {
-    let mut all = runs(&String::from_iter(text.chars().take(MAX_TEXT)));
+/// Like `split_into_word_runs`, but truncated to `MAX_QUERY_CHARS` characters and `MAX_WORDS` words.
+fn query_word_runs(text: &str) -> Vec<Vec<String>> {
+    let mut all = split_into_word_runs(&String::from_iter(text.chars().take(MAX_QUERY_CHARS)));
     let mut left = MAX_WORDS;
     for run in &mut all {
         run.truncate(left);
@@ -77,7 +77,7 @@ fn searched_runs(text: &str) -> Vec<Vec<String>> {
 }
 
 /// Returns the pairs of neighbours in each sequence of Chinese or Japanese characters.
-fn pairs(run: &[String]) -> impl Iterator<Item = Vec<String>> {
+fn cjk_bigrams(run: &[String]) -> impl Iterator<Item = Vec<String>> {
     run.split(|word| !word.starts_with(|letter| ('\u{3040}'..='\u{9fff}').contains(&letter)))
         .map(|characters| characters.windows(2).map(<[String]>::concat).collect())
 }
@@ -105,7 +105,7 @@ impl Product {
             return BTreeSet::new();
         }
 
-        let mut terms = BTreeSet::from([ANY.into()]);
+        let mut terms = BTreeSet::from([MATCH_ALL_TERM.into()]);
         terms.extend(filter_terms(
             Some(category_term(&details.category)),
             Some(self.merchant),
@@ -115,9 +115,9 @@ impl Product {
         for run in [&details.name, &details.code, &details.category]
             .into_iter()
             .chain(values)
-            .flat_map(|text| runs(text))
+            .flat_map(|text| split_into_word_runs(text))
         {
-            terms.extend(pairs(&run).flatten());
+            terms.extend(cjk_bigrams(&run).flatten());
             terms.extend(run);
         }
         terms
@@ -125,14 +125,14 @@ impl Product {
 }
 
 /// Translates a search into clauses, all of which a product must meet.
-pub(super) fn clauses(
+pub(super) fn query_clauses(
     text: &str,
     category: Option<u64>,
     merchant: Option<AccountId>,
 ) -> Vec<Clause> {
     let mut all = Vec::from_iter(filter_terms(category, merchant).map(|term| vec![term]));
-    for run in searched_runs(text) {
-        for pairs in pairs(&run) {
+    for run in query_word_runs(text) {
+        for pairs in cjk_bigrams(&run) {
             all.extend(
                 pairs
                     .windows(pairs.len().clamp(1, 2))
@@ -143,7 +143,7 @@ pub(super) fn clauses(
     }
 
     if all.is_empty() {
-        vec![vec![ANY.into()]]
+        vec![vec![MATCH_ALL_TERM.into()]]
     } else {
         all
     }
@@ -152,11 +152,11 @@ pub(super) fn clauses(
 /// Returns the keywords that a search contains.
 pub(super) fn keywords(text: &str) -> BTreeSet<String> {
     let mut all = BTreeSet::from_iter(
-        words(&String::from_iter(text.chars().take(MAX_TEXT)))
+        words(&String::from_iter(text.chars().take(MAX_QUERY_CHARS)))
             .into_iter()
             .take(MAX_WORDS),
     );
-    for run in searched_runs(text) {
+    for run in query_word_runs(text) {
         all.extend(
             (1..=run.len())
                 .flat_map(|length| run.windows(length))

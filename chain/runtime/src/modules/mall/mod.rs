@@ -48,7 +48,7 @@ pub use self::matching::{Clause, SearchIndex};
 pub use self::notices::OrderNotice;
 pub use self::order::{Change, Delivery, LINES, Line, ORDERS, Order, OrderState, Payout};
 pub use self::parameters::STAKE;
-pub(crate) use self::place::{MAX_CONVERSIONS, sell_all};
+pub(crate) use self::place::{MAX_CONVERSIONS, sell_points};
 pub use self::policy::{
     DeliveryMethod, MAX_METHODS, POLICIES, Policy, SHOP_RULES, ShopRules, Verification,
 };
@@ -66,20 +66,20 @@ pub use self::state::{
 pub use self::steps::Party;
 pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
 pub use self::trust::{Conduct, CreditRating, ShopCustomer};
-use crate::members::{Member, Right, authorize};
+use crate::members::{Member, Right, authorize_merchant_or_staff};
 use crate::modules::prelude::*;
 use crate::payments::once_per_reference;
 
 /// Returns a merchant that has a shop, if the sender may change its prices.
 fn authorize_shop_change(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
-    let member = authorize(context, merchant, Right::Finance)?;
+    let member = authorize_merchant_or_staff(context, merchant, Right::Finance)?;
     shops::load(context, merchant).map(|_| member)
 }
 
 /// Returns a merchant, if the sender may change its stock.
 fn authorize_stock_change(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
-    authorize(context, merchant, Right::Till)
-        .or_else(|_| authorize(context, merchant, Right::Finance))
+    authorize_merchant_or_staff(context, merchant, Right::Till)
+        .or_else(|_| authorize_merchant_or_staff(context, merchant, Right::Finance))
 }
 
 fn place_once(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choices) -> Outcome {
@@ -90,7 +90,7 @@ fn place_once(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choice
         payload: encode(&(purchase.merchant, &purchase.lines)),
     };
     once_per_reference(context, &purchase.reference.clone(), &goods, |context| {
-        place::place(context, purchase, choices)
+        place::place_order(context, purchase, choices)
     })
 }
 
@@ -117,14 +117,14 @@ impl Module for Mall {
             Act::Open(terms) => shops::open(context, terms),
             Act::Close => shops::close(context),
             Act::Unstake => shops::unstake(context),
-            Act::List { merchant, products } => catalogue::list(
+            Act::List { merchant, products } => catalogue::list_products(
                 context,
-                &authorize(context, &merchant, Right::Finance)?,
+                &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                 products,
             ),
             Act::Delist { merchant, skus } => catalogue::delist(
                 context,
-                authorize(context, &merchant, Right::Finance)?.account,
+                authorize_merchant_or_staff(context, &merchant, Right::Finance)?.account,
                 skus,
             ),
             Act::Stock {
@@ -194,13 +194,13 @@ impl Module for Mall {
                 merchant,
                 buyer,
                 is_blocked,
-            } => trust::block(
+            } => trust::set_buyer_blocked(
                 context,
                 authorize_shop_change(context, &merchant)?.id,
                 buyer,
                 is_blocked,
             ),
-            Act::OfferReports(prices) => providers::offer(context, prices),
+            Act::OfferReports(prices) => providers::set_report_prices(context, prices),
             Act::ShareSales { provider } => providers::share_sales(
                 context,
                 shops::load(context, &context.sender)?.merchant,
@@ -213,8 +213,8 @@ impl Module for Mall {
                 detail,
                 limit,
             } => {
-                let buyer = authorize(context, &member, Right::Finance)?;
-                providers::buy(context, &buyer, &provider, until_ms, detail, limit)
+                let buyer = authorize_merchant_or_staff(context, &member, Right::Finance)?;
+                providers::buy_report(context, &buyer, &provider, until_ms, detail, limit)
             }
             Act::Refund { order, ref refund } => {
                 once_per_reference(context, &refund.reference, &act.body(), |context| {
@@ -235,15 +235,15 @@ impl Module for Mall {
                 );
                 Ok(())
             }
-            Act::Update { order, step } => steps::take(context, order, step),
+            Act::Update { order, step } => steps::take_step(context, order, step),
             Act::Bid {
                 merchant,
                 target,
                 product,
                 units,
-            } => ads::bid(
+            } => ads::place_bid(
                 context,
-                &authorize(context, &merchant, Right::Finance)?,
+                &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                 &target,
                 product,
                 units,
@@ -252,9 +252,9 @@ impl Module for Mall {
                 merchant,
                 until_ms,
                 limit,
-            } => reports::buy(
+            } => reports::buy_report(
                 context,
-                &authorize(context, &merchant, Right::Finance)?,
+                &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                 until_ms,
                 limit,
             ),
@@ -263,8 +263,8 @@ impl Module for Mall {
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
-            Due::Order(order) => steps::expire(context, order),
-            Due::Prune(order) => prune::remove(context, order),
+            Due::Order(order) => steps::handle_order_timeout(context, order),
+            Due::Prune(order) => prune::remove_order(context, order),
             Due::Migrate(from) => {
                 if from == 0 {
                     context.schedule(context.time, encode(&Due::DropIndex));
@@ -276,7 +276,7 @@ impl Module for Mall {
                 order,
                 buyer,
             } => {
-                providers::tally(context, provider, order, buyer);
+                providers::add_order_to_report(context, provider, order, buyer);
                 Ok(())
             }
             Due::DropEdition(at) => {
@@ -287,7 +287,7 @@ impl Module for Mall {
                 index::drop_batch(context);
                 Ok(())
             }
-            Due::Auction(at) => ads::advance(context, at),
+            Due::Auction(at) => ads::decide_or_end_auction(context, at),
         }
     }
 
@@ -326,7 +326,7 @@ impl Module for Mall {
         Some(message!(
             "Order {order} is {state}",
             order,
-            state = Part::term(state)
+            state = Part::from_variant_name(state)
         ))
     }
 
@@ -335,7 +335,7 @@ impl Module for Mall {
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        shops::replace_key(
+        shops::replace_address_key(
             context,
             &crate::keys::KeyReplaced::from_request(caller, request)?,
         );
@@ -344,11 +344,11 @@ impl Module for Mall {
 
     fn late_disputes(state: Reader<'_>, now_ms: u64) -> Read<usize> {
         let mut deadlines = Vec::new();
-        for (at, _) in state.scan(&order::DISPUTED, 0..=u128::MAX, PAGE)? {
+        for (at, _) in state.scan(&order::DISPUTED_ORDERS, 0..=u128::MAX, PAGE)? {
             deadlines.extend(state.get(&ORDERS, &at)?.and_then(|order| order.deadline_ms));
         }
 
-        Ok(count_late(
+        Ok(count_deadlines_past_halfway(
             &deadlines,
             state.value(&parameters::ARBITRATION)?,
             now_ms,

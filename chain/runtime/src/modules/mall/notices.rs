@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::order::{
-    MAX_NUMBER, OPEN, ORDERS, OrderState, PURCHASES, SALES, SHOP_ORDERS, purchase_position,
-    sale_position,
+    CLOSED_ORDERS, MAX_INDEX_KEY_FIELD, OPEN_ORDERS, ORDERS, ORDERS_BY_BUYER, OrderState,
+    SHOP_ORDERS, purchase_position, sale_position,
 };
 use crate::modules::prelude::*;
 
@@ -23,28 +23,29 @@ pub struct OrderNotice {
 }
 
 /// Returns up to one page of changes to an account's orders from `since_ms` on, newest first.
-pub(super) fn since(
+pub(super) fn order_notices_since(
     state: Reader<'_>,
     account: AccountId,
     shop: u32,
     since_ms: u64,
 ) -> Read<Vec<OrderNotice>> {
-    let closed = page(
+    let closed = read_page(
         state,
-        &SALES,
-        sale_position(shop, since_ms, 0).0..=sale_position(shop, MAX_NUMBER, MAX_NUMBER).0,
+        &CLOSED_ORDERS,
+        sale_position(shop, since_ms, 0).0
+            ..=sale_position(shop, MAX_INDEX_KEY_FIELD, MAX_INDEX_KEY_FIELD).0,
         64 * PAGE,
     )?;
     let ids = [
-        page(
+        read_page(
             state,
-            &PURCHASES,
-            purchase_position(&account, MAX_NUMBER).0..=purchase_position(&account, 0).0,
+            &ORDERS_BY_BUYER,
+            purchase_position(&account, MAX_INDEX_KEY_FIELD).0..=purchase_position(&account, 0).0,
             PAGE,
         )?,
-        page(state, &SHOP_ORDERS, positions(shop, 0), PAGE)?,
+        read_page(state, &SHOP_ORDERS, group_range_from(shop, 0), PAGE)?,
         closed.into_iter().rev().take(PAGE).collect(),
-        page(state, &OPEN, positions(shop, 0), 16 * PAGE)?,
+        read_page(state, &OPEN_ORDERS, group_range_from(shop, 0), 16 * PAGE)?,
     ];
 
     let mut all = Vec::new();

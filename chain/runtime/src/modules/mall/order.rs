@@ -11,22 +11,23 @@ pub const ORDERS: Table<Position, Order> = Table::new(MALL_MODULE, "orders");
 pub const LINES: Table<Position, Vec<Line>> = Table::new(MALL_MODULE, "lines");
 pub(super) const LAST_ORDER: Table<(), u64> = Table::new(MALL_MODULE, "last-order");
 /// The numbers of each buyer's orders; see [`purchase_position`].
-pub(super) const PURCHASES: Table<Position, u64> = Table::new(MALL_MODULE, "purchases");
+pub(super) const ORDERS_BY_BUYER: Table<Position, u64> = Table::new(MALL_MODULE, "purchases");
 /// The numbers of each shop's orders; see [`shop_order_position`].
 pub(super) const SHOP_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "shop-orders");
 /// Like `SHOP_ORDERS`, but only the open orders.
-pub(super) const OPEN: Table<Position, u64> = Table::new(MALL_MODULE, "open");
+pub(super) const OPEN_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "open");
 /// The numbers of the orders that wait for an arbiter, by number.
-pub(super) const DISPUTED: Table<Position, u64> = Table::new(MALL_MODULE, "disputed");
+pub(super) const DISPUTED_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "disputed");
 /// The numbers of each shop's closed and returned orders; see [`sale_position`].
-pub(super) const SALES: Table<Position, u64> = Table::new(MALL_MODULE, "sales");
+pub(super) const CLOSED_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "sales");
 /// The units of a limited variant that a buyer has ordered and kept, by merchant, SKU and buyer.
-pub(super) const BOUGHT: Table<(AccountId, String, AccountId), u32> =
+pub(super) const QUANTITY_BOUGHT: Table<(AccountId, String, AccountId), u32> =
     Table::new(MALL_MODULE, "bought");
 
 /// The internal details of each order, by its number. An order with only default values has no
 /// entry.
-pub(super) const HANDLING: Table<Position, OrderHandling> = Table::new(MALL_MODULE, "handling");
+pub(super) const ORDER_HANDLING: Table<Position, OrderHandling> =
+    Table::new(MALL_MODULE, "handling");
 
 /// Details of an order that only the module needs.
 #[derive(Default, PartialEq, Encode, Decode)]
@@ -52,24 +53,25 @@ impl OrderHandling {
 }
 
 /// The largest order number or time in an index key, which has 48 bits for each.
-pub(super) const MAX_NUMBER: u64 = (1 << 48) - 1;
+pub(super) const MAX_INDEX_KEY_FIELD: u64 = (1 << 48) - 1;
 
-fn newest_first(order: u64) -> u128 {
-    MAX_NUMBER.saturating_sub(order).into()
+fn newest_first_sort_key(order: u64) -> u128 {
+    MAX_INDEX_KEY_FIELD.saturating_sub(order).into()
 }
 
 pub(super) fn purchase_position(buyer: &AccountId, order: u64) -> Position {
-    Position(u128::from_be_bytes(buyer.prefix()) >> 48 << 48 | newest_first(order))
+    Position(u128::from_be_bytes(buyer.prefix()) >> 48 << 48 | newest_first_sort_key(order))
 }
 
 pub(super) fn shop_order_position(member: u32, order: u64) -> Position {
-    position(member, newest_first(order))
+    position_in_group(member, newest_first_sort_key(order))
 }
 
 pub(super) fn sale_position(member: u32, at_ms: u64, order: u64) -> Position {
-    position(
+    position_in_group(
         member,
-        u128::from(at_ms.min(MAX_NUMBER)) << 48 | u128::from(order.min(MAX_NUMBER)),
+        u128::from(at_ms.min(MAX_INDEX_KEY_FIELD)) << 48
+            | u128::from(order.min(MAX_INDEX_KEY_FIELD)),
     )
 }
 
@@ -243,7 +245,7 @@ impl Order {
             .history
             .iter()
             .rfind(|change| change.state == OrderState::Received)?;
-        Some(self.period_end_ms(line.return_days, latest.at_ms))
+        Some(self.return_period_end_ms(line.return_days, latest.at_ms))
     }
 
     /// Returns when a return period of `days` ends, for an order that last entered the state
@@ -251,7 +253,7 @@ impl Order {
     ///
     /// Only time spent in that state counts, so a merchant cannot use up the period by delaying a
     /// refund.
-    pub(super) fn period_end_ms(&self, days: u16, since_ms: u64) -> u64 {
+    pub(super) fn return_period_end_ms(&self, days: u16, since_ms: u64) -> u64 {
         let pairs = self.history.iter().zip(self.history.iter().skip(1));
         let used_ms = pairs
             .filter(|(from, to)| from.state == OrderState::Received && to.at_ms <= since_ms)

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use super::action::{Conversion, Purchase, Units};
 use super::charges::{Cart, Charges, Choices};
 use super::error::Error;
-use super::escrow::{Escrow, move_units};
+use super::escrow::{OrderEditor, move_units};
 use super::inventory::StockBin;
 use super::order::{
-    BOUGHT, Delivery, HANDLING, LAST_ORDER, Line, OPEN, Order, OrderHandling, OrderState,
-    PURCHASES, SHOP_ORDERS, purchase_position, shop_order_position,
+    Delivery, LAST_ORDER, Line, OPEN_ORDERS, ORDER_HANDLING, ORDERS_BY_BUYER, Order, OrderHandling,
+    OrderState, QUANTITY_BOUGHT, SHOP_ORDERS, purchase_position, shop_order_position,
 };
 use super::parameters::{ACCEPT, FEE};
 use super::policy::{Policy, ShopRules};
@@ -22,22 +22,22 @@ use crate::exchange::Market;
 use crate::growth::REFERRERS;
 use crate::members;
 use crate::modules::prelude::*;
-use crate::point::{in_point, point};
-use crate::wmall::ESCROW;
+use crate::point::{point_amount_part, point_asset_id};
+use crate::wmall::ESCROW_ACCOUNT;
 
 pub(crate) const MAX_CONVERSIONS: usize = 8;
 
 /// Sells the sender's points for POINT.
-pub(crate) fn sell_all(context: &mut Context<'_, '_>, sales: Vec<Conversion>) -> Outcome {
+pub(crate) fn sell_points(context: &mut Context<'_, '_>, sales: Vec<Conversion>) -> Outcome {
     sales.into_iter().try_for_each(
         |Conversion {
              merchant,
              units,
              limit,
          }| {
-            let proceeds =
-                Market::open(context, &merchant, false)?.sell_without_event(context, units)?;
-            proceeds.within_limit(context, proceeds.point >= limit)
+            let proceeds = Market::load_for_trade(context, &merchant, false)?
+                .sell_without_event(context, units)?;
+            proceeds.check_slippage(context, proceeds.point >= limit)
         },
     )
 }
@@ -85,7 +85,7 @@ fn reserve_line(
 
     if let Some(limit) = item.limit {
         let buyer_key = (*merchant, sku.clone(), person);
-        let before = context.get(&BOUGHT, &buyer_key).unwrap_or(0);
+        let before = context.get(&QUANTITY_BOUGHT, &buyer_key).unwrap_or(0);
         let Some(bought) = before
             .checked_add(quantity)
             .filter(|bought| *bought <= limit)
@@ -97,7 +97,7 @@ fn reserve_line(
             }
             .into());
         };
-        context.put(&BOUGHT, &buyer_key, &bought);
+        context.put(&QUANTITY_BOUGHT, &buyer_key, &bought);
     }
 
     let price = pricing.map_or(item.price, |pricing| pricing.price_at(context.time.0));
@@ -136,7 +136,7 @@ fn agreed_total(
             format!("{sku:?} has a return period of only {return_days} days")
         }
         None if total > max_total => {
-            let [total, max] = [total, max_total].map(|units| in_point(&units));
+            let [total, max] = [total, max_total].map(|units| point_amount_part(&units));
             format!("the total is {total}, which exceeds the maximum of {max}")
         }
         None => return Ok(total),
@@ -164,7 +164,7 @@ fn referrer_of(
     }
 }
 
-pub(super) fn place(
+pub(super) fn place_order(
     context: &mut Context<'_, '_>,
     purchase: Purchase,
     choices: Choices,
@@ -181,8 +181,8 @@ pub(super) fn place(
         ..
     } = purchase;
     let buyer = context.sender;
-    let member = members::member(context, &merchant)?;
-    let terms = shops::load_trading(context, &member)?.terms;
+    let member = members::require_member(context, &merchant)?;
+    let terms = shops::load_shop_taking_orders(context, &member)?.terms;
 
     require(
         context,
@@ -210,14 +210,14 @@ pub(super) fn place(
 
     let wanted = merge_lines(context, lines)?;
     let policy = Policy::of(context, &merchant);
-    let person = policy.person(context)?;
+    let person = policy.buyer_id_for_limits(context)?;
     let mut charges = Charges::default();
     let mut pricings = Vec::new();
     if context.is_active(Rule::ShopPolicies) {
         trust::check_not_blocked(context, member.id, person)?;
-        (charges, pricings) =
-            Cart::read(context, merchant, wanted.clone(), choices)?.price(context.time.0)?;
-        promotions::count_use(context, member.id, &charges.coupon, person, 1)?;
+        (charges, pricings) = Cart::read(context, merchant, wanted.clone(), choices)?
+            .compute_charges(context.time.0)?;
+        promotions::adjust_coupon_uses(context, member.id, &charges.coupon, person, 1)?;
     }
 
     let second_level = referrer
@@ -247,18 +247,18 @@ pub(super) fn place(
     charges.goods = lines
         .iter()
         .map(|line| line.value(line.quantity))
-        .try_fold(0, add)?;
+        .try_fold(0, add_checked)?;
     let total = agreed_total(context, &lines, &charges, max_total, min_return_days)?;
 
-    sell_all(context, convert)?;
-    let escrow = context.pot(ESCROW);
-    let id = add(context.get(&LAST_ORDER, &()).unwrap_or(0), 1)?;
-    pay(context, &buyer, &escrow, point(context)?, total)?;
+    sell_points(context, convert)?;
+    let escrow = context.pot(ESCROW_ACCOUNT);
+    let id = add_checked(context.get(&LAST_ORDER, &()).unwrap_or(0), 1)?;
+    pay(context, &buyer, &escrow, point_asset_id(context)?, total)?;
 
     context.put(&LAST_ORDER, &(), &id);
-    context.put(&PURCHASES, &purchase_position(&buyer, id), &id);
+    context.put(&ORDERS_BY_BUYER, &purchase_position(&buyer, id), &id);
     context.put(&SHOP_ORDERS, &shop_order_position(member.id, id), &id);
-    context.put(&OPEN, &shop_order_position(member.id, id), &id);
+    context.put(&OPEN_ORDERS, &shop_order_position(member.id, id), &id);
 
     let order = Order {
         id,
@@ -294,10 +294,10 @@ pub(super) fn place(
         );
     }
     if handling != OrderHandling::default() {
-        context.put(&HANDLING, &Position(id.into()), &handling);
+        context.put(&ORDER_HANDLING, &Position(id.into()), &handling);
     }
 
-    let mut escrow = Escrow {
+    let mut escrow = OrderEditor {
         context,
         order,
         lines,

@@ -86,7 +86,7 @@ pub struct Policy {
 fn are_valid_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
     let count = names.len();
     count <= MAX_METHODS
-        && BTreeSet::from_iter(names.filter(|name| is_text(name, MAX_NAME))).len() == count
+        && BTreeSet::from_iter(names.filter(|name| is_valid_text(name, MAX_NAME))).len() == count
 }
 
 impl Policy {
@@ -121,7 +121,7 @@ impl Policy {
     }
 
     /// Returns the locations from which buyers can order.
-    pub(super) fn outlets(&self) -> BTreeSet<&str> {
+    pub(super) fn orderable_locations(&self) -> BTreeSet<&str> {
         let main = self.methods.is_empty().then_some("");
         self.methods
             .iter()
@@ -133,7 +133,7 @@ impl Policy {
     /// Returns the id to which per-buyer limits apply: the sender's account, or its pseudonym if
     /// the shop verifies buyers anonymously. Fails if the sender lacks the credential that the shop
     /// requires.
-    pub(super) fn person(&self, context: &Context<'_, '_>) -> Outcome<AccountId> {
+    pub(super) fn buyer_id_for_limits(&self, context: &Context<'_, '_>) -> Outcome<AccountId> {
         let Some(Verification {
             purpose,
             is_anonymous,
@@ -143,7 +143,7 @@ impl Policy {
         };
 
         let person = match is_anonymous {
-            true => credentials::pseudonym(context, purpose)
+            true => credentials::sender_pseudonym(context, purpose)
                 .map(|pseudonym| AccountId(blake3::derive_key("wmall 2026 buyer v1", &pseudonym))),
             false => credentials::is_certified(context, purpose).then_some(context.sender),
         };

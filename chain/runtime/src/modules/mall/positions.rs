@@ -2,20 +2,20 @@
 
 use super::Mall;
 use super::ads::AD_AUCTIONS;
-use super::order::{MAX_NUMBER, OPEN, PURCHASES, purchase_position};
+use super::order::{MAX_INDEX_KEY_FIELD, OPEN_ORDERS, ORDERS_BY_BUYER, purchase_position};
 use super::{Act, ORDERS, OrderState, SHOPS, Step};
 use crate::framework::positions::PositionCollector;
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::settlement::is_covered;
-use crate::wmall::{BIDS, ESCROW, STAKES, WMALL};
+use crate::settlement::is_deposit_sufficient;
+use crate::wmall::{BIDS_ACCOUNT, ESCROW_ACCOUNT, STAKES_ACCOUNT, WMALL};
 
 impl Positions for Mall {
     const ACCOUNTS: &[ModuleAccount] = &[
-        ModuleAccount::booked(ESCROW, "the escrow of orders"),
-        ModuleAccount::booked(STAKES, "the shops' stakes"),
-        ModuleAccount::booked(BIDS, "the bids for advertising"),
+        ModuleAccount::for_recorded_payments(ESCROW_ACCOUNT, "the escrow of orders"),
+        ModuleAccount::for_recorded_payments(STAKES_ACCOUNT, "the shops' stakes"),
+        ModuleAccount::for_recorded_payments(BIDS_ACCOUNT, "the bids for advertising"),
     ];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
@@ -48,16 +48,16 @@ fn list_shop(listing: &mut PositionCollector<'_>, merchant: AccountId, point: As
     // An audit of all owners already counts each order's payment for its buyer, so list a shop's
     // orders only when one owner is queried.
     let open = match listing.owner() {
-        Some(_) => listing.scan(&OPEN, positions(member.id, 0))?,
+        Some(_) => listing.scan(&OPEN_ORDERS, group_range_from(member.id, 0))?,
         None => Vec::new(),
     };
 
     let can_unstake = listing.owner().is_some()
         && open.is_empty()
-        && is_covered(&state, &member, listing.now_ms)?;
+        && is_deposit_sufficient(&state, &member, listing.now_ms)?;
     let stake = OpenPosition::new(message!("Stake of the shop"), point, shop.stake)
-        .closed_by(can_unstake.then(|| Act::Unstake.body()));
-    listing.add(merchant, pot(MALL_MODULE, STAKES), stake);
+        .with_closing_action(can_unstake.then(|| Act::Unstake.body()));
+    listing.add(merchant, pot(MALL_MODULE, STAKES_ACCOUNT), stake);
 
     for (_, id) in open {
         let Some(order) = state.get(&ORDERS, &Position(id.into()))? else {
@@ -65,7 +65,8 @@ fn list_shop(listing: &mut PositionCollector<'_>, merchant: AccountId, point: As
         };
 
         let description = message!("Order {order} of {buyer}", order = id, buyer = order.buyer);
-        let sale = OpenPosition::new(description, point, order.kept()).due(order.deadline_ms);
+        let sale =
+            OpenPosition::new(description, point, order.kept()).with_due_time(order.deadline_ms);
         if !listing.add_incoming(sale) {
             break;
         }
@@ -76,10 +77,10 @@ fn list_shop(listing: &mut PositionCollector<'_>, merchant: AccountId, point: As
 fn list_orders(listing: &mut PositionCollector<'_>, point: AssetId) -> Read<()> {
     let ids = match listing.owner() {
         Some(buyer) => listing.scan(
-            &PURCHASES,
-            purchase_position(&buyer, MAX_NUMBER).0..=purchase_position(&buyer, 0).0,
+            &ORDERS_BY_BUYER,
+            purchase_position(&buyer, MAX_INDEX_KEY_FIELD).0..=purchase_position(&buyer, 0).0,
         )?,
-        None => listing.scan_all(&OPEN)?,
+        None => listing.scan_all(&OPEN_ORDERS)?,
     };
 
     for (_, id) in ids {
@@ -95,7 +96,7 @@ fn list_orders(listing: &mut PositionCollector<'_>, point: AssetId) -> Read<()> 
         .body();
         let action = match order.state {
             OrderState::Placed => Some(cancel),
-            OrderState::Accepted => listing.if_frozen(&order.buyer, cancel),
+            OrderState::Accepted => listing.action_if_frozen(&order.buyer, cancel),
             _ => None,
         };
         let description = message!(
@@ -104,10 +105,10 @@ fn list_orders(listing: &mut PositionCollector<'_>, point: AssetId) -> Read<()> 
             merchant = order.merchant
         );
         let position = OpenPosition::new(description, point, order.kept())
-            .outgoing()
-            .closed_by(action)
-            .due(order.deadline_ms);
-        listing.add(order.buyer, pot(MALL_MODULE, ESCROW), position);
+            .mark_as_outgoing()
+            .with_closing_action(action)
+            .with_due_time(order.deadline_ms);
+        listing.add(order.buyer, pot(MALL_MODULE, ESCROW_ACCOUNT), position);
     }
     Ok(())
 }
@@ -121,8 +122,9 @@ fn list_bids(listing: &mut PositionCollector<'_>, wmall: AssetId) -> Read<()> {
         };
         for bid in &auction.bids {
             let description = message!("Bid to advertise product {product}", product = bid.product);
-            let position = OpenPosition::new(description, wmall, auction.held(bid)).due(due_ms);
-            listing.add(bid.payer, pot(MALL_MODULE, BIDS), position);
+            let position = OpenPosition::new(description, wmall, auction.escrowed_amount(bid))
+                .with_due_time(due_ms);
+            listing.add(bid.payer, pot(MALL_MODULE, BIDS_ACCOUNT), position);
         }
     }
     Ok(())

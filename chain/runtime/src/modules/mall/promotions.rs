@@ -6,15 +6,15 @@ use super::error::Error;
 use super::rules::{MAX_BATCH, MAX_CODE};
 use super::state::ITEMS;
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 /// The sale price and service flag of each variant, by merchant and SKU.
-pub(super) const EXTRAS: Table<(AccountId, String), VariantExtras> =
+pub(super) const VARIANT_EXTRAS: Table<(AccountId, String), VariantExtras> =
     Table::new(MALL_MODULE, "extras");
 const COUPONS: Table<Position, IssuedCoupon> = Table::new(MALL_MODULE, "coupons");
 /// How often each buyer has used a coupon, by the coupon's position and the buyer's account or
 /// pseudonym.
-const USES: Table<(u128, AccountId), u32> = Table::new(MALL_MODULE, "coupon-uses");
+const COUPON_USES: Table<(u128, AccountId), u32> = Table::new(MALL_MODULE, "coupon-uses");
 
 /// A lower price for some time. Times are in milliseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -59,7 +59,8 @@ pub struct Pricing {
 
 impl Pricing {
     pub(super) fn of(state: &impl StateSource, key: &(AccountId, String)) -> Read<Option<Self>> {
-        let VariantExtras { sale, is_service } = state.entry(&EXTRAS, key)?.unwrap_or_default();
+        let VariantExtras { sale, is_service } =
+            state.entry(&VARIANT_EXTRAS, key)?.unwrap_or_default();
         let item = state.entry(&ITEMS, key)?.filter(|item| item.is_listed);
         Ok(item.map(|item| Self {
             list_price: item.price,
@@ -86,7 +87,7 @@ pub(super) fn not_for_sale(sku: &String) -> Failure {
     Failure::from(Error::NotForSale).with(message!("the shop does not sell the SKU {sku}", sku))
 }
 
-pub(super) fn check_batch(context: &mut Context<'_, '_>, count: usize) -> Outcome {
+pub(super) fn check_batch_size(context: &mut Context<'_, '_>, count: usize) -> Outcome {
     require(
         context,
         (1..=MAX_BATCH).contains(&count),
@@ -99,7 +100,7 @@ pub(super) fn set_sales(
     merchant: AccountId,
     markdowns: Vec<Markdown>,
 ) -> Outcome {
-    check_batch(context, markdowns.len())?;
+    check_batch_size(context, markdowns.len())?;
     for Markdown { sku, sale } in markdowns {
         let key = (merchant, sku);
         let pricing @ Pricing {
@@ -126,7 +127,7 @@ pub(super) fn set_sales(
             )?;
         }
 
-        context.put(&EXTRAS, &key, &VariantExtras { sale, is_service });
+        context.put(&VARIANT_EXTRAS, &key, &VariantExtras { sale, is_service });
     }
     Ok(())
 }
@@ -137,12 +138,12 @@ pub(super) fn set_services(
     skus: Vec<String>,
     is_service: bool,
 ) -> Outcome {
-    check_batch(context, skus.len())?;
+    check_batch_size(context, skus.len())?;
     for key in skus.into_iter().map(|sku| (merchant, sku)) {
         let sale = Pricing::of(context, &key)?
             .ok_or(not_for_sale(&key.1))?
             .sale;
-        context.put(&EXTRAS, &key, &VariantExtras { sale, is_service });
+        context.put(&VARIANT_EXTRAS, &key, &VariantExtras { sale, is_service });
     }
     Ok(())
 }
@@ -168,7 +169,7 @@ pub enum Discount {
 impl From<Discount> for Part {
     fn from(discount: Discount) -> Self {
         match discount {
-            Discount::Amount(units) => in_point(&units),
+            Discount::Amount(units) => point_amount_part(&units),
             Discount::Share(bps) => Self::Share(bps),
         }
     }
@@ -216,7 +217,7 @@ fn coupon_position(shop: u32, code: &str) -> Position {
         .filter(|letter| !" \t\r\n\u{a0}\u{3000}".contains(*letter))
         .map(narrow);
 
-    position(
+    position_in_group(
         shop,
         u128::from_be_bytes(String::from_iter(letters).to_ascii_uppercase().suffix()),
     )
@@ -225,7 +226,7 @@ fn coupon_position(shop: u32, code: &str) -> Position {
 /// Adds a coupon, or replaces its terms. Earlier uses still count.
 pub(super) fn set_coupon(context: &mut Context<'_, '_>, shop: u32, coupon: Coupon) -> Outcome {
     let at = coupon_position(shop, &coupon.code);
-    let is_code = is_text(&coupon.code, MAX_CODE) && at != coupon_position(shop, "");
+    let is_code = is_valid_text(&coupon.code, MAX_CODE) && at != coupon_position(shop, "");
     require(
         context,
         is_code,
@@ -284,19 +285,19 @@ impl IssuedCoupon {
         ensure(
             goods >= coupon.min_total,
             Error::CouponMinimum {
-                minimum: in_point(&coupon.min_total),
+                minimum: point_amount_part(&coupon.min_total),
             },
         )?;
 
         Ok(match coupon.discount {
             Discount::Amount(units) => units.min(goods),
-            Discount::Share(bps) => portion(goods, bps.into(), BPS),
+            Discount::Share(bps) => mul_div_floor(goods, bps.into(), BPS),
         })
     }
 }
 
 /// Adds a use of a coupon, or with a `change` of -1 takes one back. An empty code does nothing.
-pub(super) fn count_use(
+pub(super) fn adjust_coupon_uses(
     context: &mut Context<'_, '_>,
     shop: u32,
     code: &str,
@@ -310,7 +311,7 @@ pub(super) fn count_use(
     let at = coupon_position(shop, code);
     let mut issued = context.get(&COUPONS, &at).ok_or(Error::InvalidCoupon)?;
     let buyer_uses = context
-        .get(&USES, &(at.0, person))
+        .get(&COUPON_USES, &(at.0, person))
         .unwrap_or(0)
         .saturating_add_signed(change);
     ensure(
@@ -320,9 +321,9 @@ pub(super) fn count_use(
 
     issued.uses = issued.uses.saturating_add_signed(change);
     if buyer_uses == 0 {
-        context.delete(&USES, &(at.0, person))
+        context.delete(&COUPON_USES, &(at.0, person))
     } else {
-        context.put(&USES, &(at.0, person), &buyer_uses)
+        context.put(&COUPON_USES, &(at.0, person), &buyer_uses)
     }
     context.put(&COUPONS, &at, &issued);
     Ok(())
@@ -333,7 +334,7 @@ pub(super) fn coupons(
     shop: u32,
     after: Option<String>,
 ) -> Read<Vec<IssuedCoupon>> {
-    page_after(
+    read_group_page_after(
         state,
         &COUPONS,
         shop,

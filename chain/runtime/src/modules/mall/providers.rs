@@ -20,20 +20,20 @@ use super::state::PRODUCTS;
 use crate::growth::{self, Heading};
 use crate::members::{self, DATA_PROVIDERS, MEMBERS, Member, Status};
 use crate::modules::prelude::*;
-use crate::point::{MAX_AMOUNT, point};
+use crate::point::{MAX_AMOUNT, point_asset_id};
 use crate::wmall::pay_income;
 
 /// The providers with their prices, by member id.
 const PROVIDERS: Table<Position, DataProvider> = Table::new(MALL_MODULE, "providers");
 /// The provider of each shop that has opted in.
-pub(super) const SHARING: Table<AccountId, AccountId> = Table::new(MALL_MODULE, "sharing");
+pub(super) const PROVIDER_BY_SHOP: Table<AccountId, AccountId> = Table::new(MALL_MODULE, "sharing");
 /// Each provider's reporting periods, at the positions that [`edition_key`] returns.
-const EDITIONS: Table<Position, Edition> = Table::new(MALL_MODULE, "editions");
+const EDITIONS: Table<Position, ReportEdition> = Table::new(MALL_MODULE, "editions");
 /// The sales of each product, by edition and product id.
-const TALLIES: Table<Position, Turnover> = Table::new(MALL_MODULE, "tallies");
+const PRODUCT_TURNOVER: Table<Position, Turnover> = Table::new(MALL_MODULE, "tallies");
 /// The most detailed level of a report that a member has bought, and the POINT that it has paid so
 /// far, by reporting period and member id.
-const LICENCES: Table<Position, (Detail, u64)> = Table::new(MALL_MODULE, "licences");
+const REPORT_PURCHASES: Table<Position, (Detail, u64)> = Table::new(MALL_MODULE, "licences");
 
 /// Maximum number of products tallied separately in a period. Further products are summed under the
 /// id 0.
@@ -80,7 +80,7 @@ impl Turnover {
 
 /// One reporting period of a provider, with its total sales.
 #[derive(Default, Encode, Decode)]
-struct Edition {
+struct ReportEdition {
     from_ms: u64,
     until_ms: u64,
     products: u32,
@@ -118,15 +118,15 @@ pub struct ReportRow {
 /// Returns the position of a provider's period, newest first. The low 32 bits are left free for a
 /// product or member id.
 fn edition_key(provider: u32, until_ms: u64) -> u128 {
-    position(provider, u128::from(!until_ms) << 32).0
+    position_in_group(provider, u128::from(!until_ms) << 32).0
 }
 
 fn edition_range(edition: u128) -> std::ops::RangeInclusive<u128> {
     edition..=edition | u128::from(u32::MAX)
 }
 
-pub(super) fn offer(context: &mut Context<'_, '_>, prices: ReportPrices) -> Outcome {
-    let Member { id, account, .. } = provider(context, &context.sender)?;
+pub(super) fn set_report_prices(context: &mut Context<'_, '_>, prices: ReportPrices) -> Outcome {
+    let Member { id, account, .. } = require_provider(context, &context.sender)?;
     let is_rising = [prices.market, prices.category, prices.product, MAX_AMOUNT].is_sorted();
     require(
         context,
@@ -155,7 +155,7 @@ fn active_provider(state: &impl StateSource, account: &AccountId) -> Read<Option
         .map(|_| member))
 }
 
-fn provider(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
+fn require_provider(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
     active_provider(context, account)?.ok_or(Error::NotProvider.into())
 }
 
@@ -165,8 +165,12 @@ pub(super) fn share_sales(
     with: Option<AccountId>,
 ) -> Outcome {
     match with {
-        Some(account) => context.put(&SHARING, &merchant, &provider(context, &account)?.account),
-        None => context.delete(&SHARING, &merchant),
+        Some(account) => context.put(
+            &PROVIDER_BY_SHOP,
+            &merchant,
+            &require_provider(context, &account)?.account,
+        ),
+        None => context.delete(&PROVIDER_BY_SHOP, &merchant),
     }
     Ok(())
 }
@@ -181,8 +185,8 @@ pub(super) fn schedule_tally(
     buyer: AccountId,
 ) {
     if let Some(Ok(member)) = context
-        .get(&SHARING, merchant)
-        .map(|account| provider(context, &account))
+        .get(&PROVIDER_BY_SHOP, merchant)
+        .map(|account| require_provider(context, &account))
     {
         context.schedule(
             context.time,
@@ -196,7 +200,12 @@ pub(super) fn schedule_tally(
 }
 
 /// Adds a closed order to the provider's current edition.
-pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, buyer: AccountId) {
+pub(super) fn add_order_to_report(
+    context: &mut Context<'_, '_>,
+    provider: u32,
+    order: u64,
+    buyer: AccountId,
+) {
     let length_ms = context.parameter(&PROVIDER_PERIOD).saturating_mul(1000);
     let until_ms = period_end(context.time.0, length_ms);
     let at = edition_key(provider, until_ms);
@@ -205,10 +214,10 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
             Time(deadline_after(context, &RETENTION)).plus(length_ms),
             encode(&Due::DropEdition(at)),
         );
-        Edition {
+        ReportEdition {
             from_ms: until_ms.saturating_sub(length_ms),
             until_ms,
-            ..Edition::default()
+            ..ReportEdition::default()
         }
     });
 
@@ -226,7 +235,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
         .filter(|(line, _)| line.kept() > 0)
     {
         let own = Position(at | u128::from(line.product));
-        let (key, mut tally) = match context.get(&TALLIES, &own) {
+        let (key, mut tally) = match context.get(&PRODUCT_TURNOVER, &own) {
             Some(known) => (own, known),
             None if edition.products < MAX_PRODUCTS => {
                 edition.products = edition.products.saturating_add(1);
@@ -240,7 +249,9 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
             }
             None => (
                 Position(at),
-                context.get(&TALLIES, &Position(at)).unwrap_or_default(),
+                context
+                    .get(&PRODUCT_TURNOVER, &Position(at))
+                    .unwrap_or_default(),
             ),
         };
 
@@ -252,7 +263,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
         };
         tally.add(&sold);
         edition.total.add(&sold);
-        context.put(&TALLIES, &key, &tally);
+        context.put(&PRODUCT_TURNOVER, &key, &tally);
     }
 
     context.put(&EDITIONS, &Position(at), &edition);
@@ -260,16 +271,16 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
 
 /// Deletes a part of an expired edition, and schedules the next part.
 pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
-    let tallies = context.scan(&TALLIES, edition_range(at), PAGE);
-    let licences = context.scan(&LICENCES, edition_range(at), PAGE);
+    let tallies = context.scan(&PRODUCT_TURNOVER, edition_range(at), PAGE);
+    let licences = context.scan(&REPORT_PURCHASES, edition_range(at), PAGE);
 
     context.delete(&EDITIONS, &Position(at));
     tallies
         .iter()
-        .for_each(|(key, _)| context.delete(&TALLIES, key));
+        .for_each(|(key, _)| context.delete(&PRODUCT_TURNOVER, key));
     licences
         .iter()
-        .for_each(|(key, _)| context.delete(&LICENCES, key));
+        .for_each(|(key, _)| context.delete(&REPORT_PURCHASES, key));
 
     if tallies.len().max(licences.len()) == PAGE {
         context.schedule(context.time, encode(&Due::DropEdition(at)));
@@ -277,7 +288,7 @@ pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
 }
 
 /// Buys a level of a report. What the member has paid for the same report counts towards the price.
-pub(super) fn buy(
+pub(super) fn buy_report(
     context: &mut Context<'_, '_>,
     buyer: &Member,
     seller: &AccountId,
@@ -290,7 +301,7 @@ pub(super) fn buy(
         members::Error::MemberNotActive,
     )?;
 
-    let id = provider(context, seller)?.id;
+    let id = require_provider(context, seller)?.id;
     let prices = context
         .get(&PROVIDERS, &Position(id.into()))
         .ok_or(Error::NoReport)?
@@ -302,28 +313,32 @@ pub(super) fn buy(
     ensure(has_group && until_ms <= context.time.0, Error::NoReport)?;
 
     let key = Position(at | u128::from(buyer.id));
-    let paid = match context.get(&LICENCES, &key) {
+    let paid = match context.get(&REPORT_PURCHASES, &key) {
         Some((owned, _)) if owned >= detail => return Ok(()),
         known => known.map_or(0, |(_, paid)| paid),
     };
     let price = prices.of(detail).saturating_sub(paid);
     ensure(price <= limit, Error::TermsChanged)?;
-    context.put(&LICENCES, &key, &(detail, add(paid, price)?));
+    context.put(
+        &REPORT_PURCHASES,
+        &key,
+        &(detail, add_checked(paid, price)?),
+    );
 
     let payer = context.sender;
-    let fee = share(context, price, &FEE);
+    let fee = share_by_parameter(context, price, &FEE);
     let proceeds = price.saturating_sub(fee);
-    pay(context, &payer, seller, point(context)?, proceeds)?;
+    pay(context, &payer, seller, point_asset_id(context)?, proceeds)?;
     pay_income(context, &payer, None, fee)?;
 
-    growth::record_movements(
+    growth::add_to_monthly_statements(
         context,
         [
             (*seller, Heading::ReportsSold, proceeds),
             (buyer.account, Heading::ReportsBought, price),
         ],
     )?;
-    growth::count_fee(context, *seller, Some(buyer.account), fee)
+    growth::reward_fee_payment(context, *seller, Some(buyer.account), fee)
 }
 
 fn member_id(state: Reader<'_>, account: &AccountId) -> Read<u32> {
@@ -332,7 +347,7 @@ fn member_id(state: Reader<'_>, account: &AccountId) -> Read<u32> {
 
 pub(super) fn list(state: Reader<'_>) -> Read<Vec<DataProvider>> {
     let mut active = Vec::new();
-    for provider in page(state, &PROVIDERS, 0..=u128::MAX, PAGE)? {
+    for provider in read_page(state, &PROVIDERS, 0..=u128::MAX, PAGE)? {
         active.extend(active_provider(&state, &provider.account)?.map(|_| provider));
     }
     Ok(active)
@@ -341,7 +356,7 @@ pub(super) fn list(state: Reader<'_>) -> Read<Vec<DataProvider>> {
 fn bought_level(state: Reader<'_>, edition: u128, member: &AccountId) -> Read<Option<Detail>> {
     Ok(state
         .get(
-            &LICENCES,
+            &REPORT_PURCHASES,
             &Position(edition | u128::from(member_id(state, member)?)),
         )?
         .map(|(detail, _)| detail))
@@ -361,10 +376,10 @@ pub(super) fn reports(
     )?;
     let report = |(
         at,
-        Edition {
+        ReportEdition {
             from_ms, until_ms, ..
         },
-    ): (Position, Edition)| {
+    ): (Position, ReportEdition)| {
         Ok(ProviderReport {
             from_ms,
             until_ms,
@@ -379,7 +394,7 @@ pub(super) fn reports(
 }
 
 /// Sales by category and product. A key of 0 stands for all other categories or products.
-type Cells = BTreeMap<(u64, u32), Turnover>;
+type SalesCells = BTreeMap<(u64, u32), Turnover>;
 
 fn round_to_two_digits(figure: u64) -> u64 {
     let step = 10u64.pow(figure.max(10).ilog10().saturating_sub(1));
@@ -391,8 +406,8 @@ fn round_to_two_digits(figure: u64) -> u64 {
 }
 
 /// Sums the cells that have the same new key.
-fn regroup(cells: Cells, key: impl Fn((u64, u32), &Turnover) -> (u64, u32)) -> Cells {
-    let mut sums = Cells::new();
+fn regroup(cells: SalesCells, key: impl Fn((u64, u32), &Turnover) -> (u64, u32)) -> SalesCells {
+    let mut sums = SalesCells::new();
     cells
         .iter()
         .for_each(|(old, cell)| sums.entry(key(*old, cell)).or_default().add(cell));
@@ -400,7 +415,7 @@ fn regroup(cells: Cells, key: impl Fn((u64, u32), &Turnover) -> (u64, u32)) -> C
 }
 
 /// Returns a report's rows with the highest sales first, or `None` if the member has not bought this level.
-pub(super) fn read(
+pub(super) fn report_rows(
     state: Reader<'_>,
     provider: &AccountId,
     member: &AccountId,
@@ -415,11 +430,11 @@ pub(super) fn read(
     }
 
     let tallies = state.scan(
-        &TALLIES,
+        &PRODUCT_TURNOVER,
         edition_range(at),
         MAX_PRODUCTS.saturating_add(1) as usize,
     )?;
-    let mut cells = Cells::from_iter(
+    let mut cells = SalesCells::from_iter(
         tallies
             .into_iter()
             .map(|(key, tally)| ((tally.category, key.0 as u32), tally)),

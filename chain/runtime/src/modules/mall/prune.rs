@@ -3,8 +3,8 @@
 use super::action::Due;
 use super::charges::CHARGES;
 use super::order::{
-    HANDLING, LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, purchase_position, sale_position,
-    shop_order_position,
+    CLOSED_ORDERS, LINES, ORDER_HANDLING, ORDERS, ORDERS_BY_BUYER, SHOP_ORDERS, purchase_position,
+    sale_position, shop_order_position,
 };
 use super::parameters::RETENTION;
 use super::refund_tables::{COUPON_MINIMUMS, LATE_REFUNDS};
@@ -14,7 +14,7 @@ use crate::modules::prelude::*;
 
 const MIGRATION_BATCH_SIZE: usize = 64;
 
-pub(super) fn schedule(context: &mut Context<'_, '_>, order: u64) {
+pub(super) fn schedule_pruning(context: &mut Context<'_, '_>, order: u64) {
     if context.is_active(Rule::OrderPruning) {
         context.schedule(
             Time(deadline_after(context, &RETENTION)),
@@ -30,11 +30,11 @@ pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
     for (_, order) in &page {
         trust::ensure_order_recorded(
             context,
-            members::member(context, &order.merchant)?.id,
+            members::require_member(context, &order.merchant)?.id,
             order,
         );
         if order.deadline_ms.is_none() {
-            schedule(context, order.id);
+            schedule_pruning(context, order.id);
         }
     }
 
@@ -47,27 +47,27 @@ pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
     Ok(())
 }
 
-pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+pub(super) fn remove_order(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let at = Position(id.into());
     let Some(order) = context.get(&ORDERS, &at) else {
         return Ok(());
     };
-    let shop = members::member(context, &order.merchant)?.id;
+    let shop = members::require_member(context, &order.merchant)?.id;
 
     context.delete(&ORDERS, &at);
     context.delete(&LINES, &at);
     context.delete(&CHARGES, &at);
-    context.delete(&HANDLING, &at);
+    context.delete(&ORDER_HANDLING, &at);
     if context.is_active(Rule::ShopRules) {
         context.delete(&LATE_REFUNDS, &at);
         context.delete(&COUPON_MINIMUMS, &at);
     }
 
     trust::record_pruned_order(context, shop, order.buyer)?;
-    context.delete(&PURCHASES, &purchase_position(&order.buyer, id));
+    context.delete(&ORDERS_BY_BUYER, &purchase_position(&order.buyer, id));
     context.delete(&SHOP_ORDERS, &shop_order_position(shop, id));
     context.delete(
-        &SALES,
+        &CLOSED_ORDERS,
         &sale_position(shop, order.history.last().map_or(0, |last| last.at_ms), id),
     );
     Ok(())

@@ -7,12 +7,13 @@ use super::index::Category;
 use super::inventory::{self, LocalStock, StockRecord};
 use super::notices::{self, OrderNotice};
 use super::order::{
-    DISPUTED, LINES, Line, MAX_NUMBER, OPEN, ORDERS, Order, OrderState, PURCHASES, SALES,
-    SHOP_ORDERS, purchase_position, sale_position, shop_order_position,
+    CLOSED_ORDERS, DISPUTED_ORDERS, LINES, Line, MAX_INDEX_KEY_FIELD, OPEN_ORDERS, ORDERS,
+    ORDERS_BY_BUYER, Order, OrderState, SHOP_ORDERS, purchase_position, sale_position,
+    shop_order_position,
 };
 use super::policy::{POLICIES, Policy};
 use super::promotions::{self, IssuedCoupon, Pricing};
-use super::providers::{self, DataProvider, ProviderReport, ReportRow, SHARING};
+use super::providers::{self, DataProvider, PROVIDER_BY_SHOP, ProviderReport, ReportRow};
 use super::reports::{self, Group, Report};
 use super::rules::{MAX_LINES, PAGE_SIZE};
 use super::state::{CATALOGUES, SHOPS, Shop};
@@ -251,27 +252,30 @@ fn variants(
     let policy = state.get(&POLICIES, &merchant)?.unwrap_or_default();
     skus.into_iter()
         .take(MAX_LINES)
-        .map(|sku| storefront::variant(state, (merchant, sku), &policy, None, false))
+        .map(|sku| storefront::offered_variant(state, (merchant, sku), &policy, None, false))
         .collect()
 }
 
 /// Returns the first orders of an index between two positions.
-fn orders(
+fn orders_in_index_range(
     state: Reader<'_>,
     index: &Table<Position, u64>,
     [first, last]: [Position; 2],
 ) -> Result<Vec<Order>, StateError> {
-    let ids = page(state, index, first.0..=last.0, PAGE_SIZE)?;
+    let ids = read_page(state, index, first.0..=last.0, PAGE_SIZE)?;
     ids.into_iter()
         .filter_map(|id| state.get(&ORDERS, &Position(id.into())).transpose())
         .collect()
 }
 
-fn sales(state: Reader<'_>, [first, end]: [Position; 2]) -> Result<Vec<OrderDetails>, StateError> {
+fn closed_orders_in_range(
+    state: Reader<'_>,
+    [first, end]: [Position; 2],
+) -> Result<Vec<OrderDetails>, StateError> {
     let mut all = Vec::new();
     let mut lines = 0usize;
     for id in if first < end {
-        page(state, &SALES, first.0..=end.0, PAGE)?
+        read_page(state, &CLOSED_ORDERS, first.0..=end.0, PAGE)?
     } else {
         Vec::new()
     } {
@@ -380,7 +384,7 @@ impl ModuleQuery for Query {
         };
         let below = |before: Option<u64>| {
             [
-                before.map_or(MAX_NUMBER, |before| before.saturating_sub(1)),
+                before.map_or(MAX_INDEX_KEY_FIELD, |before| before.saturating_sub(1)),
                 0,
             ]
         };
@@ -395,18 +399,20 @@ impl ModuleQuery for Query {
             }
             Self::Search(search) => Response::Results(search.run(state, &state)?),
             Self::Categories => Response::Categories(storefront::categories(state)?),
-            Self::Banners { at_ms } => {
-                Response::Offers(storefront::advertised(state, &[Target::Banner], at_ms)?)
-            }
+            Self::Banners { at_ms } => Response::Offers(storefront::advertised_offers(
+                state,
+                &[Target::Banner],
+                at_ms,
+            )?),
             Self::Catalogue {
                 merchant,
                 from,
                 at_ms,
             } => {
-                let ids = page(
+                let ids = read_page(
                     state,
                     &CATALOGUES,
-                    positions(member(merchant)?, from.into()),
+                    group_range_from(member(merchant)?, from.into()),
                     PAGE,
                 )?;
 
@@ -422,15 +428,15 @@ impl ModuleQuery for Query {
             Self::Dispute(id) => order_if_visible(state, id, |order| {
                 order.entered_ms(OrderState::Disputed).is_some()
             })?,
-            Self::Disputes { from } => Response::Orders(orders(
+            Self::Disputes { from } => Response::Orders(orders_in_index_range(
                 state,
-                &DISPUTED,
+                &DISPUTED_ORDERS,
                 [from, u64::MAX].map(|id| Position(id.into())),
             )?),
             Self::Purchases { buyer, before } => {
-                let mut all = orders(
+                let mut all = orders_in_index_range(
                     state,
-                    &PURCHASES,
+                    &ORDERS_BY_BUYER,
                     below(before).map(|id| purchase_position(&buyer, id)),
                 )?;
                 // The index has only a prefix of the buyer's id.
@@ -443,8 +449,8 @@ impl ModuleQuery for Query {
                 before,
             } => {
                 let member = member(merchant)?;
-                let index = if only_open { OPEN } else { SHOP_ORDERS };
-                Response::Orders(orders(
+                let index = if only_open { OPEN_ORDERS } else { SHOP_ORDERS };
+                Response::Orders(orders_in_index_range(
                     state,
                     &index,
                     below(before).map(|id| shop_order_position(member, id)),
@@ -457,7 +463,7 @@ impl ModuleQuery for Query {
                 until_ms,
             } => {
                 let member = member(merchant)?;
-                Response::Sales(sales(
+                Response::Sales(closed_orders_in_range(
                     state,
                     [
                         sale_position(member, from_ms, from_order),
@@ -466,9 +472,10 @@ impl ModuleQuery for Query {
                 )?)
             }
             Self::Auctions(target) => Response::Auctions(
-                ads::normalised(&target, state.protocol()?.0).map_or(Ok(Vec::new()), |target| {
-                    ads::auctions_of_target(state, &target)
-                })?,
+                ads::normalise_target(&target, state.protocol()?.0)
+                    .map_or(Ok(Vec::new()), |target| {
+                        ads::auctions_of_target(state, &target)
+                    })?,
             ),
             Self::Policy(merchant) => {
                 Response::Policy(state.get(&POLICIES, &merchant)?.unwrap_or_default())
@@ -499,7 +506,7 @@ impl ModuleQuery for Query {
                 Response::Coupons(promotions::coupons(state, member(merchant)?, after)?)
             }
             Self::Inventory { merchant, skus } => {
-                Response::Inventory(inventory::levels(state, merchant, skus)?)
+                Response::Inventory(inventory::stock_levels(state, merchant, skus)?)
             }
             Self::StockRecords { merchant, before } => {
                 Response::StockRecords(inventory::records(state, member(merchant)?, before)?)
@@ -514,11 +521,14 @@ impl ModuleQuery for Query {
             Self::Customers { merchant, after } => {
                 Response::Customers(trust::customers(state, member(merchant)?, after)?)
             }
-            Self::Notices { account, since_ms } => {
-                Response::Notices(notices::since(state, account, member(account)?, since_ms)?)
-            }
+            Self::Notices { account, since_ms } => Response::Notices(notices::order_notices_since(
+                state,
+                account,
+                member(account)?,
+                since_ms,
+            )?),
             Self::Providers => Response::Providers(providers::list(state)?),
-            Self::Sharing(merchant) => Response::Sharing(state.get(&SHARING, &merchant)?),
+            Self::Sharing(merchant) => Response::Sharing(state.get(&PROVIDER_BY_SHOP, &merchant)?),
             Self::ProviderReports {
                 provider,
                 member,
@@ -529,7 +539,7 @@ impl ModuleQuery for Query {
                 member,
                 until_ms,
                 detail,
-            } => Response::ProviderReport(providers::read(
+            } => Response::ProviderReport(providers::report_rows(
                 state, &provider, &member, until_ms, detail,
             )?),
             Self::Bids(merchant) => {
@@ -539,7 +549,7 @@ impl ModuleQuery for Query {
                 Response::Reports(reports::list(state, merchant, at_ms)?)
             }
             Self::Report { merchant, until_ms } => {
-                Response::Report(reports::read(state, merchant, until_ms)?)
+                Response::Report(reports::read_report(state, merchant, until_ms)?)
             }
         })
     }

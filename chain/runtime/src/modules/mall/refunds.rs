@@ -2,17 +2,17 @@
 
 use super::charges::Charges;
 use super::error::Error;
-use super::escrow::{Escrow, move_units};
+use super::escrow::{OrderEditor, move_units};
 use super::order::{Line, OrderState};
 use super::place;
 use super::refund_tables::{COUPON_MINIMUMS, LATE_REFUNDS};
 use crate::bills::Refund;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 use crate::points;
 
-fn value(lines: &[Line], units: fn(&Line) -> u32) -> u64 {
+fn total_price(lines: &[Line], units: fn(&Line) -> u32) -> u64 {
     lines
         .iter()
         .map(|line| line.value(units(line)))
@@ -22,7 +22,7 @@ fn value(lines: &[Line], units: fn(&Line) -> u32) -> u64 {
 impl Charges {
     /// Returns the price of the units that are `returning`, if `refunded` has been paid back so far.
     fn price_after_refunds(&self, lines: &[Line], refunded: u64) -> u64 {
-        if refunded == self.refund_for(value(lines, |line| line.returned)) {
+        if refunded == self.refund_for(total_price(lines, |line| line.returned)) {
             return self.pending_refund(lines);
         }
 
@@ -30,12 +30,12 @@ impl Charges {
         // the unrefunded rest of the payment over the remaining goods, in proportion to their
         // prices.
         let left = self.total().saturating_sub(refunded);
-        let returning = value(lines, |line| line.returning);
-        let kept = value(lines, Line::kept);
+        let returning = total_price(lines, |line| line.returning);
+        let kept = total_price(lines, Line::kept);
         if returning == kept {
             left
         } else {
-            portion(left.saturating_sub(self.delivery_fee), returning, kept)
+            mul_div_floor(left.saturating_sub(self.delivery_fee), returning, kept)
         }
     }
 
@@ -43,7 +43,7 @@ impl Charges {
     /// `minimum` is the order's entry in [`COUPON_MINIMUMS`].
     pub fn refund_of_return(&self, lines: &[Line], refunded: u64, minimum: Option<u64>) -> u64 {
         let price = self.price_after_refunds(lines, refunded);
-        let returned = value(lines, |line| line.returned.saturating_add(line.returning));
+        let returned = total_price(lines, |line| line.returned.saturating_add(line.returning));
         let kept = self.goods.saturating_sub(returned);
 
         match minimum {
@@ -57,7 +57,7 @@ impl Charges {
     }
 }
 
-impl Escrow<'_, '_, '_> {
+impl OrderEditor<'_, '_, '_> {
     /// Returns the refund for the buyer's pending return.
     pub(super) fn pending_refund(&self) -> u64 {
         if !self.context.is_active(Rule::ShopRules) {
@@ -98,7 +98,7 @@ impl Escrow<'_, '_, '_> {
         refund.amount(
             self.charges.price_after_refunds(&self.lines, refunded),
             left,
-            in_point,
+            point_amount_part,
         )
     }
 
@@ -145,8 +145,8 @@ impl Escrow<'_, '_, '_> {
 
         if self.lines.iter().all(|line| line.kept() == 0) {
             match self.order.awaits_shipping() {
-                true => self.abandon(OrderState::Rejected, String::new())?,
-                false => self.close(String::new())?,
+                true => self.cancel_unshipped(OrderState::Rejected, String::new())?,
+                false => self.close_and_pay_out(String::new())?,
             }
         }
         self.save();
@@ -166,16 +166,17 @@ impl Escrow<'_, '_, '_> {
             line.returned = line.returned.saturating_add(*quantity);
         }
 
-        let units = self.mark_refunded_units(refund, add(self.order.refunded, late.units)?)?;
+        let units =
+            self.mark_refunded_units(refund, add_checked(self.order.refunded, late.units)?)?;
         self.release_stock(refund.restock)?;
-        self.release_limits(|line| line.returning);
+        self.restore_buyer_limits(|line| line.returning);
         Refund::pay(self.context, &self.order.buyer, units)?;
 
         let earned = self.order.payout.map_or(0, |payout| payout.points);
-        let points_for = |refunded| portion(earned, refunded, self.order.kept());
-        let total = add(late.units, units)?;
+        let points_for = |refunded| mul_div_floor(earned, refunded, self.order.kept());
+        let total = add_checked(late.units, units)?;
         let points = points_for(total).saturating_sub(points_for(late.units));
-        points::take_back(self.context, &self.merchant, self.order.buyer, points)?;
+        points::take_back_order_points(self.context, &self.merchant, self.order.buyer, points)?;
 
         late.units = total;
         for (line, quantity) in self.lines.iter().zip(&mut late.quantities) {
@@ -187,9 +188,10 @@ impl Escrow<'_, '_, '_> {
 }
 
 pub(super) fn refund(context: &mut Context<'_, '_>, order: u64, refund: &Refund) -> Outcome {
-    let escrow = Escrow::load(context, order, |Escrow { context, order, .. }| {
+    let escrow = OrderEditor::load(context, order, |OrderEditor { context, order, .. }| {
         let acts_for_shop = context.sender != order.buyer
-            && members::authorize(context, &order.merchant, Right::Finance).is_ok();
+            && members::authorize_merchant_or_staff(context, &order.merchant, Right::Finance)
+                .is_ok();
         ensure(acts_for_shop, Error::NotParty)
     })?;
 

@@ -18,16 +18,16 @@ use crate::wmall::pay_income;
 
 /// The sales totals of each category in each period, keyed by the period's end and the hash of the
 /// category's name.
-const TOTALS: Table<Position, CategoryTotals> = Table::new(MALL_MODULE, "totals");
-/// The categories with at least [`MIN_GROUP`] buyers, at their positions in [`TOTALS`].
-const GROUPS: Table<Position, ()> = Table::new(MALL_MODULE, "groups");
-/// The buyers that count in an entry of [`TOTALS`].
-const COUNTED: Table<(u128, AccountId), ()> = Table::new(MALL_MODULE, "counted");
+const CATEGORY_TOTALS: Table<Position, CategoryTotals> = Table::new(MALL_MODULE, "totals");
+/// The categories with at least [`MIN_GROUP`] buyers, at their positions in [`CATEGORY_TOTALS`].
+const REPORTABLE_CATEGORIES: Table<Position, ()> = Table::new(MALL_MODULE, "groups");
+/// The buyers that count in an entry of [`CATEGORY_TOTALS`].
+const COUNTED_BUYERS: Table<(u128, AccountId), ()> = Table::new(MALL_MODULE, "counted");
 /// The start and end of each period in which at least one category has enough buyers to be
 /// reported, newest first.
-const PERIODS: Table<Position, (u64, u64)> = Table::new(MALL_MODULE, "periods");
+const REPORTABLE_PERIODS: Table<Position, (u64, u64)> = Table::new(MALL_MODULE, "periods");
 /// The reports that merchants have bought, by the end of their period.
-const OWNED: Table<(AccountId, u64), ()> = Table::new(MALL_MODULE, "owned-reports");
+const PURCHASED_REPORTS: Table<(AccountId, u64), ()> = Table::new(MALL_MODULE, "owned-reports");
 
 /// Maximum number of reports in a list.
 const MAX_REPORTS: usize = 52;
@@ -99,24 +99,26 @@ pub(super) fn count_order(
     let mut has_group = false;
     for (category, (units, sales)) in categories {
         let at = group_key(until_ms, category);
-        let mut totals = context.get(&TOTALS, &Position(at)).unwrap_or_default();
+        let mut totals = context
+            .get(&CATEGORY_TOTALS, &Position(at))
+            .unwrap_or_default();
         totals.units = totals.units.saturating_add(units);
         totals.sales = totals.sales.saturating_add(sales);
 
-        if context.get(&COUNTED, &(at, *buyer)).is_none() {
-            context.put(&COUNTED, &(at, *buyer), &());
+        if context.get(&COUNTED_BUYERS, &(at, *buyer)).is_none() {
+            context.put(&COUNTED_BUYERS, &(at, *buyer), &());
             totals.buyers = totals.buyers.saturating_add(1);
             if totals.buyers == MIN_GROUP {
-                context.put(&GROUPS, &Position(at), &());
+                context.put(&REPORTABLE_CATEGORIES, &Position(at), &());
                 has_group = true;
             }
         }
-        context.put(&TOTALS, &Position(at), &totals);
+        context.put(&CATEGORY_TOTALS, &Position(at), &totals);
     }
 
     if has_group {
         context.put(
-            &PERIODS,
+            &REPORTABLE_PERIODS,
             &Position((!until_ms).into()),
             &(until_ms.saturating_sub(length_ms), until_ms),
         );
@@ -124,7 +126,7 @@ pub(super) fn count_order(
 }
 
 /// Buys a report. Buying it again costs nothing.
-pub(super) fn buy(
+pub(super) fn buy_report(
     context: &mut Context<'_, '_>,
     merchant: &Member,
     until_ms: u64,
@@ -134,19 +136,22 @@ pub(super) fn buy(
     let key = (merchant.account, until_ms);
     let payer = context.sender;
     context
-        .get(&PERIODS, &Position((!until_ms).into()))
+        .get(&REPORTABLE_PERIODS, &Position((!until_ms).into()))
         .filter(|_| until_ms <= context.time.0)
         .ok_or(Error::NoReport)?;
 
-    let price = if context.get(&OWNED, &key).is_some() {
+    let price = if context.get(&PURCHASED_REPORTS, &key).is_some() {
         0
     } else {
         context.parameter(&REPORT_PRICE)
     };
     ensure(price <= limit, Error::TermsChanged)?;
 
-    context.put(&OWNED, &key, &());
-    growth::record_movements(context, [(merchant.account, Heading::ReportsBought, price)])?;
+    context.put(&PURCHASED_REPORTS, &key, &());
+    growth::add_to_monthly_statements(
+        context,
+        [(merchant.account, Heading::ReportsBought, price)],
+    )?;
     pay_income(context, &payer, None, price)
 }
 
@@ -162,13 +167,15 @@ pub(super) fn list(
             from_ms,
             until_ms,
             price,
-            is_bought: state.get(&OWNED, &(merchant, until_ms))?.is_some(),
+            is_bought: state
+                .get(&PURCHASED_REPORTS, &(merchant, until_ms))?
+                .is_some(),
         })
     };
 
-    page(
+    read_page(
         state,
-        &PERIODS,
+        &REPORTABLE_PERIODS,
         (!at_ms).into()..=u64::MAX.into(),
         MAX_REPORTS,
     )?
@@ -178,24 +185,27 @@ pub(super) fn list(
 }
 
 /// Returns a report's groups with the highest sales first, or `None` if the merchant has not bought it.
-pub(super) fn read(
+pub(super) fn read_report(
     state: Reader<'_>,
     merchant: AccountId,
     until_ms: u64,
 ) -> Result<Option<Vec<Group>>, StateError> {
-    if state.get(&OWNED, &(merchant, until_ms))?.is_none() {
+    if state
+        .get(&PURCHASED_REPORTS, &(merchant, until_ms))?
+        .is_none()
+    {
         return Ok(None);
     }
 
     let mut groups = Vec::new();
     for (at, ()) in state.scan(
-        &GROUPS,
+        &REPORTABLE_CATEGORIES,
         group_key(until_ms, 0)..=group_key(until_ms, u64::MAX),
         MAX_GROUPS,
     )? {
         let found = state
             .get(&CATEGORIES, &Position((at.0 as u64).into()))?
-            .zip(state.get(&TOTALS, &at)?);
+            .zip(state.get(&CATEGORY_TOTALS, &at)?);
         groups.extend(found.map(
             |(
                 category,

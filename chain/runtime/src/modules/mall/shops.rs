@@ -1,24 +1,27 @@
 //! Opens and closes shops, and keeps their stakes.
 
 use super::error::Error;
-use super::order::OPEN;
+use super::order::OPEN_ORDERS;
 use super::parameters::STAKE;
 use super::state::{Ratings, SHOPS, Shop, Terms};
 use crate::members::{self, MEMBERS, Member};
 use crate::modules::prelude::*;
-use crate::point::point;
-use crate::points::program;
-use crate::settlement::{DEPOSITS, check_covered, check_standing, obstacle};
-use crate::wmall::{STAKES, pay_income};
+use crate::point::point_asset_id;
+use crate::points::load_program;
+use crate::settlement::{DEPOSITS, check_deposit_sufficient, check_good_standing, obstacle};
+use crate::wmall::{STAKES_ACCOUNT, pay_income};
 
 pub(super) fn load(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Shop> {
     context.get(&SHOPS, merchant).ok_or(Error::NoShop.into())
 }
 
 /// Returns a merchant's shop, if it may take new orders.
-pub(super) fn load_trading(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Shop> {
+pub(super) fn load_shop_taking_orders(
+    context: &Context<'_, '_>,
+    merchant: &Member,
+) -> Outcome<Shop> {
     let shop = load(context, &merchant.account)?;
-    check_standing(context, merchant)?;
+    check_good_standing(context, merchant)?;
     if shop.is_open && shop.stake >= context.parameter(&STAKE) {
         Ok(shop)
     } else {
@@ -26,7 +29,7 @@ pub(super) fn load_trading(context: &Context<'_, '_>, merchant: &Member) -> Outc
     }
 }
 
-/// Like [`load_trading`], for queries.
+/// Like [`load_shop_taking_orders`], for queries.
 pub(super) fn is_trading(
     state: Reader<'_>,
     merchant: &AccountId,
@@ -47,7 +50,7 @@ pub(super) fn is_trading(
 
 pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
     let merchant = context.sender;
-    check_standing(context, &members::member(context, &merchant)?)?;
+    check_good_standing(context, &members::require_member(context, &merchant)?)?;
     require(
         context,
         terms.referral_bps <= 5000,
@@ -65,18 +68,18 @@ pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
         "the bucket for addresses is not a bucket's name",
     )?;
     if terms.earn > 0 {
-        program(context, &merchant)?;
+        load_program(context, &merchant)?;
     }
 
     let (staked, ratings) =
         load(context, &merchant).map_or((0, Ratings::default()), |shop| (shop.stake, shop.ratings));
     let stake = staked.max(context.parameter(&STAKE));
-    let pot = context.pot(STAKES);
+    let pot = context.pot(STAKES_ACCOUNT);
     pay(
         context,
         &merchant,
         &pot,
-        point(context)?,
+        point_asset_id(context)?,
         stake.saturating_sub(staked),
     )?;
 
@@ -105,18 +108,26 @@ pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
 
 pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
     let shop = load(context, &context.sender)?;
-    let member = members::member(context, &context.sender)?;
+    let member = members::require_member(context, &context.sender)?;
     member.check_not_frozen(context)?;
     ensure(
-        context.scan(&OPEN, positions(member.id, 0), 1).is_empty(),
+        context
+            .scan(&OPEN_ORDERS, group_range_from(member.id, 0), 1)
+            .is_empty(),
         Error::OpenOrders,
     )?;
     if context.is_active(Rule::SettleBeforeLeaving) {
-        check_covered(context, &member)?;
+        check_deposit_sufficient(context, &member)?;
     }
 
-    let pot = context.pot(STAKES);
-    pay(context, &pot, &shop.merchant, point(context)?, shop.stake)?;
+    let pot = context.pot(STAKES_ACCOUNT);
+    pay(
+        context,
+        &pot,
+        &shop.merchant,
+        point_asset_id(context)?,
+        shop.stake,
+    )?;
     context.put(
         &SHOPS,
         &member.account,
@@ -132,7 +143,7 @@ pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
 /// Takes a penalty from a shop's stake, and pays it as platform income.
 pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
     let shop = load(context, merchant)?;
-    let pot = context.pot(STAKES);
+    let pot = context.pot(STAKES_ACCOUNT);
     require(
         context,
         units <= shop.stake,
@@ -156,7 +167,10 @@ pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, unit
 /// After a merchant's account key is replaced, sets the new key to which buyers encrypt their
 /// delivery addresses. If `notice` has no such key, a shop that takes addresses is closed until its
 /// merchant reopens it.
-pub(super) fn replace_key(context: &mut Context<'_, '_>, notice: &crate::keys::KeyReplaced) {
+pub(super) fn replace_address_key(
+    context: &mut Context<'_, '_>,
+    notice: &crate::keys::KeyReplaced,
+) {
     let Ok(mut shop) = load(context, &notice.account) else {
         return;
     };

@@ -8,12 +8,14 @@ pub const SHOPS: Table<AccountId, Shop> = Table::new(MALL_MODULE, "shops");
 /// The products, by id.
 pub const PRODUCTS: Table<Position, Product> = Table::new(MALL_MODULE, "products");
 /// The variants, by merchant and SKU. A delisted variant stays, because open orders can change its stock.
-pub(super) const ITEMS: Table<(AccountId, String), Item> = Table::new(MALL_MODULE, "items");
+pub(super) const ITEMS: Table<(AccountId, String), StoredVariant> =
+    Table::new(MALL_MODULE, "items");
 /// For each variant, how many items are reserved for orders but were not found by the last stock
 /// count. Needs protocol 4.
-const MISSING: Table<(AccountId, String), u64> = Table::new(MALL_MODULE, "missing");
+const MISSING_STOCK: Table<(AccountId, String), u64> = Table::new(MALL_MODULE, "missing");
 /// The id of each product, by merchant and code.
-pub(super) const CODES: Table<(AccountId, String), u32> = Table::new(MALL_MODULE, "codes");
+pub(super) const PRODUCT_IDS_BY_CODE: Table<(AccountId, String), u32> =
+    Table::new(MALL_MODULE, "codes");
 /// Each shop's products, by member id and product id.
 pub(super) const CATALOGUES: Table<Position, u32> = Table::new(MALL_MODULE, "catalogues");
 pub(super) const LAST_PRODUCT: Table<(), u32> = Table::new(MALL_MODULE, "last-product");
@@ -158,7 +160,7 @@ impl Stock {
     }
 
     /// Records a count in the warehouse. Reserved units stay reserved, even if the count is lower.
-    pub(super) fn count(
+    pub(super) fn record_count(
         &mut self,
         context: &mut Context<'_, '_>,
         key: &(AccountId, String),
@@ -172,13 +174,13 @@ impl Stock {
 
     /// If the last stock count found fewer items than orders had reserved, makes up that shortage
     /// from the items that have become available since.
-    pub(super) fn cover_missing(
+    pub(super) fn make_up_shortage(
         &mut self,
         context: &mut Context<'_, '_>,
         key: &(AccountId, String),
     ) {
         if context.is_active(Rule::StockRecords)
-            && let Some(missing) = context.get(&MISSING, key)
+            && let Some(missing) = context.get(&MISSING_STOCK, key)
         {
             set_missing(
                 context,
@@ -193,7 +195,7 @@ impl Stock {
 /// A stored product variant. It copies the few details of its product that an order needs, so that
 /// an order with many lines does not have to read the larger product entries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(super) struct Item {
+pub(super) struct StoredVariant {
     pub(super) product: u32,
     pub(super) name: String,
     pub(super) is_listed: bool,
@@ -207,9 +209,9 @@ pub(super) struct Item {
 
 fn set_missing(context: &mut Context<'_, '_>, key: &(AccountId, String), units: u64) {
     if units == 0 {
-        context.delete(&MISSING, key)
+        context.delete(&MISSING_STOCK, key)
     } else {
-        context.put(&MISSING, key, &units)
+        context.put(&MISSING_STOCK, key, &units)
     }
 }
 
@@ -217,7 +219,7 @@ fn set_missing(context: &mut Context<'_, '_>, key: &(AccountId, String), units: 
 pub(super) fn listed_item(
     context: &mut Context<'_, '_>,
     key: &(AccountId, String),
-) -> Outcome<Item> {
+) -> Outcome<StoredVariant> {
     let item = context.get(&ITEMS, key).filter(|item| item.is_listed);
     item.ok_or_else(|| {
         context.reject(

@@ -2,7 +2,7 @@
 
 use super::action::{Step, Units};
 use super::error::Error;
-use super::escrow::{Escrow, move_units};
+use super::escrow::{OrderEditor, move_units};
 use super::order::Line;
 use super::order::OrderState::{
     self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped,
@@ -13,7 +13,7 @@ use super::{catalogue, index, place, shops, trust};
 use crate::members::{self, Right, Role};
 use crate::modules::prelude::*;
 use crate::payments::MAX_MEMO;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 /// Maximum number of returns per order. It bounds the order's history.
 const MAX_RETURNS: usize = 8;
@@ -68,7 +68,7 @@ impl Step {
     }
 }
 
-fn next_steps(state: OrderState, has_partial_refunds: bool) -> &'static str {
+fn describe_allowed_steps(state: OrderState, has_partial_refunds: bool) -> &'static str {
     match state {
         Placed if has_partial_refunds => {
             "it can only be accepted, rejected, cancelled, or refunded in part or in full"
@@ -94,7 +94,7 @@ fn next_steps(state: OrderState, has_partial_refunds: bool) -> &'static str {
     }
 }
 
-impl Escrow<'_, '_, '_> {
+impl OrderEditor<'_, '_, '_> {
     fn authorize(&mut self, step: &Step) -> Outcome {
         let is_paused = self.is_paused();
         let context = &mut *self.context;
@@ -102,7 +102,8 @@ impl Escrow<'_, '_, '_> {
         let sender = context.sender;
         let state = format!("{:?}", order.state).to_ascii_lowercase();
 
-        let is_staff = |right| members::authorize(context, &order.merchant, right).is_ok();
+        let is_staff =
+            |right| members::authorize_merchant_or_staff(context, &order.merchant, right).is_ok();
         // Being on the merchant's staff does not disqualify an arbiter, because a merchant can add
         // any account to its staff.
         let is_arbiter = order.entered_ms(Disputed).is_some()
@@ -141,7 +142,7 @@ impl Escrow<'_, '_, '_> {
                 format!(
                     "order {} is {state}, so {}",
                     order.id,
-                    next_steps(order.state, context.is_active(Rule::PartialRefunds))
+                    describe_allowed_steps(order.state, context.is_active(Rule::PartialRefunds))
                 ),
             ));
         };
@@ -236,10 +237,10 @@ impl Escrow<'_, '_, '_> {
     fn complete_return(&mut self) -> Outcome {
         self.refund_return()?;
         if self.lines.iter().all(|line| line.kept() == 0) {
-            return self.close(String::new());
+            return self.close_and_pay_out(String::new());
         }
 
-        self.receive();
+        self.mark_received();
         Ok(())
     }
 
@@ -249,7 +250,7 @@ impl Escrow<'_, '_, '_> {
         let kept = self.order.kept();
         let rule = format!(
             "a refund and a penalty are each at most the {} in escrow",
-            in_point(&kept)
+            point_amount_part(&kept)
         );
         require(self.context, refund.max(penalty) <= kept, &rule)?;
         shops::penalise(self.context, &self.order.merchant, penalty)?;
@@ -299,10 +300,10 @@ impl Escrow<'_, '_, '_> {
             ensure(line.stars.replace(stars).is_none(), Error::AlreadyRated)?;
         }
 
-        let mut product = catalogue::product(context, id)?;
+        let mut product = catalogue::load_product(context, id)?;
         let shop = shops::load(context, &order.merchant)?;
         product.ratings = product.ratings.with_rating(stars);
-        index::save(context, &product);
+        index::save_product(context, &product);
         context.put(
             &SHOPS,
             &order.merchant,
@@ -315,15 +316,15 @@ impl Escrow<'_, '_, '_> {
     }
 }
 
-pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Outcome {
-    let mut escrow = Escrow::load(context, order, |escrow| escrow.authorize(&step))?;
+pub(super) fn take_step(context: &mut Context<'_, '_>, order: u64, step: Step) -> Outcome {
+    let mut escrow = OrderEditor::load(context, order, |escrow| escrow.authorize(&step))?;
 
     let note = step.note().to_string();
     let is_optional = !matches!(step, Step::Dispute { .. } | Step::Rule { .. });
     let rule = "a reason or a tracking number has 1 to 256 bytes, on one line";
     require(
         escrow.context,
-        is_optional && note.is_empty() || is_text(&note, MAX_MEMO),
+        is_optional && note.is_empty() || is_valid_text(&note, MAX_MEMO),
         rule,
     )?;
 
@@ -339,15 +340,15 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             escrow.context.appoint(escrow.order.buyer);
             escrow.enter_with_timeout(Accepted, &SHIP, note);
         }
-        Step::Reject { .. } => escrow.abandon(OrderState::Rejected, note)?,
-        Step::Cancel => escrow.abandon(OrderState::Cancelled, note)?,
+        Step::Reject { .. } => escrow.cancel_unshipped(OrderState::Rejected, note)?,
+        Step::Cancel => escrow.cancel_unshipped(OrderState::Cancelled, note)?,
         Step::Ship { .. } => {
             escrow.move_stock(Line::kept, |stock, units| {
                 move_units(&mut stock.reserved, &mut stock.sold, units)
             })?;
             escrow.enter_with_timeout(Shipped, &DELIVERY, note);
         }
-        Step::Receive => escrow.receive(),
+        Step::Receive => escrow.mark_received(),
         Step::Return { lines, .. } => {
             escrow.announce_return(lines)?;
             escrow.enter_with_timeout(Returning, &REFUND, note);
@@ -355,10 +356,10 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
 
         Step::WithdrawReturn => {
             escrow.lines.iter_mut().for_each(|line| line.returning = 0);
-            escrow.receive();
+            escrow.mark_received();
         }
         Step::RefundAll { .. } if escrow.order.awaits_shipping() => {
-            escrow.abandon(OrderState::Rejected, note)?
+            escrow.cancel_unshipped(OrderState::Rejected, note)?
         }
         Step::Refund { restock } | Step::RefundAll { restock } => {
             if matches!(step, Step::RefundAll { .. })
@@ -386,9 +387,9 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             refund, penalty, ..
         } => escrow
             .apply_ruling(refund, penalty)
-            .and_then(|()| escrow.close(note))?,
+            .and_then(|()| escrow.close_and_pay_out(note))?,
         Step::Close if escrow.is_paused() => return Err(Fault::Suspended.into()),
-        Step::Close => escrow.close(note)?,
+        Step::Close => escrow.close_and_pay_out(note)?,
         Step::Rate { sku, stars } => escrow.rate(&sku, stars)?,
     }
 
@@ -397,15 +398,15 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
 }
 
 /// Applies the default outcome of an order's state.
-pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
-    let mut escrow = Escrow::load(context, order, |_| Ok(()))?;
+pub(super) fn handle_order_timeout(context: &mut Context<'_, '_>, order: u64) -> Outcome {
+    let mut escrow = OrderEditor::load(context, order, |_| Ok(()))?;
     match escrow.order.state {
-        Placed | Accepted => escrow.abandon(OrderState::Expired, String::new())?,
+        Placed | Accepted => escrow.cancel_unshipped(OrderState::Expired, String::new())?,
         // A party's account is frozen. Extend the deadline, so that the arbiter has time to rule
         // once the freeze ends.
         Disputed if escrow.is_paused() => escrow.extend_deadline(&ARBITRATION),
         Shipped | Received if escrow.is_paused() => return Err(Fault::Suspended.into()),
-        Shipped => escrow.receive(),
+        Shipped => escrow.mark_received(),
         // A frozen shop could not dispute the return, so an arbiter gets to decide.
         Returning if escrow.context.is_suspended(&escrow.order.merchant) => {
             escrow.enter_with_timeout(Disputed, &ARBITRATION, "the shop is suspended".into())
@@ -415,7 +416,7 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
         Disputed if escrow.lines.iter().any(|line| line.returning > 0) => {
             escrow.complete_return()?
         }
-        Received | Disputed => escrow.close(String::new())?,
+        Received | Disputed => escrow.close_and_pay_out(String::new())?,
         _ => return Err(Error::WrongState.into()),
     }
 

@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use super::action::Target;
-use super::index::{BY_SIZE, CATEGORIES, Category};
+use super::index::{CATEGORIES, CATEGORIES_BY_SIZE, Category};
 use super::inventory::StockBin;
-use super::matching::{MAX_TEXT, SearchIndex, clauses, keywords};
+use super::matching::{MAX_QUERY_CHARS, SearchIndex, keywords, query_clauses};
 use super::policy::{POLICIES, Policy};
-use super::promotions::{EXTRAS, Pricing, VariantExtras};
+use super::promotions::{Pricing, VARIANT_EXTRAS, VariantExtras};
 use super::rules::PAGE_SIZE;
-use super::state::{ITEMS, Item, PRODUCTS, Product, Ratings, Stock};
+use super::state::{ITEMS, PRODUCTS, Product, Ratings, Stock, StoredVariant};
 use super::words::category_term;
 use super::{ads, shops};
 use crate::modules::prelude::*;
 
 /// Maximum number of lookups in the search index for one response. Each lookup yields about a page
 /// of candidates, of which those not for sale are skipped.
-const MAX_READS: usize = 40;
+const MAX_INDEX_READS: usize = 40;
 /// Maximum number of categories in a response.
-const CATEGORIES_SHOWN: usize = 100;
+const MAX_CATEGORIES_SHOWN: usize = 100;
 
 /// A variant that is for sale.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -94,7 +94,7 @@ pub struct Results {
 }
 
 /// Returns a listed variant, priced at `at_ms`, or at its list price if `at_ms` is `None`.
-pub(super) fn variant(
+pub(super) fn offered_variant(
     state: Reader<'_>,
     key: (AccountId, String),
     policy: &Policy,
@@ -105,12 +105,12 @@ pub(super) fn variant(
         return Ok(None);
     };
 
-    let VariantExtras { sale, is_service } = state.get(&EXTRAS, &key)?.unwrap_or_default();
+    let VariantExtras { sale, is_service } = state.get(&VARIANT_EXTRAS, &key)?.unwrap_or_default();
     let mut available = 0;
     for location in if is_service {
         [""].into()
     } else {
-        policy.outlets()
+        policy.orderable_locations()
     } {
         available = StockBin {
             variant: &key,
@@ -121,7 +121,7 @@ pub(super) fn variant(
         .max(available);
     }
 
-    let Item {
+    let StoredVariant {
         product,
         name,
         price: list_price,
@@ -183,8 +183,9 @@ impl<'a> OfferReader<'a> {
             .filter(|_| !with_stock)
             .unwrap_or_default();
         let at_ms = (!with_stock).then_some(self.at_ms);
-        let variants =
-            keys.filter_map(|key| variant(self.state, key, &policy, at_ms, with_stock).transpose());
+        let variants = keys.filter_map(|key| {
+            offered_variant(self.state, key, &policy, at_ms, with_stock).transpose()
+        });
         let variants = variants.collect::<Result<Vec<_>, _>>()?;
 
         let is_trading = match self.is_trading.entry(product.merchant) {
@@ -206,7 +207,7 @@ impl<'a> OfferReader<'a> {
 }
 
 /// Returns the products for sale that advertise on these targets, each with its highest bid, highest bid first.
-pub(super) fn advertised(
+pub(super) fn advertised_offers(
     state: Reader<'_>,
     targets: &[Target],
     at_ms: u64,
@@ -243,10 +244,10 @@ impl Search {
         let category = self
             .category
             .as_ref()
-            .map(|name| category_term(&String::from_iter(name.chars().take(MAX_TEXT))));
+            .map(|name| category_term(&String::from_iter(name.chars().take(MAX_QUERY_CHARS))));
 
         let targets = Vec::from_iter(keywords(&self.text).into_iter().map(Target::Keyword));
-        let mut offers = advertised(state, &targets, self.at_ms)?;
+        let mut offers = advertised_offers(state, &targets, self.at_ms)?;
         offers.retain(|Offer { product, .. }| {
             self.merchant
                 .is_none_or(|merchant| merchant == product.merchant)
@@ -265,10 +266,10 @@ impl Search {
         let paid = Vec::from_iter(offers.iter().map(|offer| offer.product.id));
         offers.retain(|_| self.from.is_none());
 
-        let clauses = clauses(&self.text, category, self.merchant);
+        let clauses = query_clauses(&self.text, category, self.merchant);
         let mut shelf = OfferReader::new(state, self.at_ms);
         let mut next = self.from.or(Some(0));
-        for _ in 0..MAX_READS {
+        for _ in 0..MAX_INDEX_READS {
             let Some(from) = next else { break };
             let ranks = index.find(&clauses, from, PAGE_SIZE + 1)?;
             next = ranks.get(PAGE_SIZE).map(|last| last.saturating_add(1));
@@ -299,7 +300,12 @@ impl Search {
 /// Returns the largest categories, by name.
 pub(super) fn categories(state: Reader<'_>) -> Result<Vec<Category>, StateError> {
     let mut all = Vec::new();
-    for term in page(state, &BY_SIZE, 0..=u128::MAX, CATEGORIES_SHOWN)? {
+    for term in read_page(
+        state,
+        &CATEGORIES_BY_SIZE,
+        0..=u128::MAX,
+        MAX_CATEGORIES_SHOWN,
+    )? {
         all.extend(state.get(&CATEGORIES, &Position(term.into()))?);
     }
     all.sort_by_key(|category| category.name.to_lowercase());

@@ -10,15 +10,15 @@ use crate::settlement::RECENT_SHORTFALLS;
 const CUSTOMERS: Table<Position, CustomerRecord> = Table::new(MALL_MODULE, "customers");
 /// The buyer accounts and pseudonyms that a shop has blocked from ordering, by the shop's member
 /// id.
-const BLOCKED: Table<(u32, AccountId), ()> = Table::new(MALL_MODULE, "blocked");
+const BLOCKED_BUYERS: Table<(u32, AccountId), ()> = Table::new(MALL_MODULE, "blocked");
 pub(super) const BUYER_CONDUCT: Table<AccountId, Conduct> =
     Table::new(MALL_MODULE, "buyer-conduct");
 pub(super) const SHOP_CONDUCT: Table<AccountId, Conduct> = Table::new(MALL_MODULE, "shop-conduct");
 
 /// Minimum units of POINT, after refunds, for an order to raise credit ratings.
-const MIN_KEPT: u64 = 10_000;
+const MIN_RATED_ORDER_AMOUNT: u64 = 10_000;
 /// Maximum number of orders per buyer and shop that raise credit ratings.
-const MAX_PER_PAIR: u8 = 3;
+const MAX_RATED_ORDERS_PER_CUSTOMER: u8 = 3;
 
 /// What a party has done in the mall.
 #[derive(
@@ -69,7 +69,7 @@ impl CreditRating {
             .fold(5, u64::saturating_add);
 
         Self {
-            score: portion(100, good, good.saturating_add(bad)),
+            score: mul_div_floor(100, good, good.saturating_add(bad)),
             conduct,
             covered_periods,
             short_periods,
@@ -114,7 +114,7 @@ struct CustomerRecord {
     orders: u64,
     /// The orders that are not pruned.
     retained: u64,
-    /// Number of orders that have raised credit ratings, up to `MAX_PER_PAIR`.
+    /// Number of orders that have raised credit ratings, up to `MAX_RATED_ORDERS_PER_CUSTOMER`.
     credited: u8,
     spent: u64,
     last_order: u64,
@@ -143,7 +143,7 @@ pub struct ShopCustomer {
 }
 
 fn customer_position(shop: u32, buyer: &AccountId) -> Position {
-    position(shop, u128::from_be_bytes(buyer.prefix()))
+    position_in_group(shop, u128::from_be_bytes(buyer.prefix()))
 }
 
 fn is_blocked(
@@ -153,8 +153,8 @@ fn is_blocked(
     person: AccountId,
 ) -> Read<bool> {
     Ok(state
-        .entry(&BLOCKED, &(shop, buyer))?
-        .or(state.entry(&BLOCKED, &(shop, person))?)
+        .entry(&BLOCKED_BUYERS, &(shop, buyer))?
+        .or(state.entry(&BLOCKED_BUYERS, &(shop, person))?)
         .is_some())
 }
 
@@ -170,7 +170,7 @@ pub(super) fn check_not_blocked(
 }
 
 /// Blocks or unblocks both a customer's account and the pseudonym of its last order.
-pub(super) fn block(
+pub(super) fn set_buyer_blocked(
     context: &mut Context<'_, '_>,
     shop: u32,
     buyer: AccountId,
@@ -181,9 +181,9 @@ pub(super) fn block(
         .ok_or(Error::NotCustomer)?;
     for key in [(shop, buyer), (shop, customer.person)] {
         if is_blocked {
-            context.put(&BLOCKED, &key, &())
+            context.put(&BLOCKED_BUYERS, &key, &())
         } else {
-            context.delete(&BLOCKED, &key)
+            context.delete(&BLOCKED_BUYERS, &key)
         }
     }
     Ok(())
@@ -233,7 +233,10 @@ pub(super) fn record_finished_order(context: &mut Context<'_, '_>, shop: u32, or
 
     let was = |state| order.entered_ms(state).is_some();
     customer.spent = customer.spent.saturating_add(order.kept());
-    if order.kept() >= MIN_KEPT && !was(OrderState::Disputed) && customer.credited < MAX_PER_PAIR {
+    if order.kept() >= MIN_RATED_ORDER_AMOUNT
+        && !was(OrderState::Disputed)
+        && customer.credited < MAX_RATED_ORDERS_PER_CUSTOMER
+    {
         customer.credited = customer.credited.saturating_add(1);
         increment_conduct(context, &BUYER_CONDUCT, &order.buyer, |conduct| {
             &mut conduct.closed
@@ -332,7 +335,7 @@ pub(super) fn customers(
     shop: u32,
     after: Option<AccountId>,
 ) -> Read<Vec<ShopCustomer>> {
-    let all = page_after(
+    let all = read_group_page_after(
         state,
         &CUSTOMERS,
         shop,

@@ -4,10 +4,10 @@
 //! because the standard library's Unicode tables change between compiler versions.
 
 /// The letters from U+00E0 to U+00FF without their accents.
-const LATIN: &str = "aaaaaaæceeeeiiiiðnooooo÷ouuuuyþy";
+const UNACCENTED_LATIN: &str = "aaaaaaæceeeeiiiiðnooooo÷ouuuuyþy";
 
 /// Lowercases Latin, Greek and Cyrillic letters, and strips Latin-1 accents.
-fn fold(letter: char) -> char {
+fn fold_case_and_accents(letter: char) -> char {
     let shifted = |by: u32| char::from_u32(u32::from(letter).saturating_add(by)).unwrap_or(letter);
     let lower = match letter {
         'A'..='Z' | 'À'..='Þ' | 'Α'..='Ω' | 'А'..='Я' => shifted(0x20),
@@ -16,7 +16,7 @@ fn fold(letter: char) -> char {
     };
     u32::from(lower)
         .checked_sub(0xe0)
-        .and_then(|at| LATIN.chars().nth(at as usize))
+        .and_then(|at| UNACCENTED_LATIN.chars().nth(at as usize))
         .unwrap_or(lower)
 }
 
@@ -40,7 +40,7 @@ pub fn words(text: &str) -> Vec<String> {
             '\'' | '’' | '\u{300}'..='\u{36f}' => {}
             '\u{3040}'..='\u{9fff}' => spaced.extend([' ', letter, ' ']),
             _ if is_separator(letter) => spaced.push(' '),
-            _ => spaced.push(fold(letter)),
+            _ => spaced.push(fold_case_and_accents(letter)),
         }
     }
 
@@ -59,7 +59,7 @@ pub fn words(text: &str) -> Vec<String> {
 }
 
 /// Returns a keyword as auctions spell it from protocol 4 on: one word, or Chinese or Japanese characters without spaces.
-pub(super) fn keyword(text: &str) -> Option<String> {
+pub(super) fn normalise_keyword(text: &str) -> Option<String> {
     let narrow = |letter| match letter {
         '\u{ff01}'..='\u{ff5e}' => char::from(u32::from(letter).saturating_sub(0xfee0) as u8),
         _ => letter,
@@ -75,7 +75,7 @@ pub(super) fn keyword(text: &str) -> Option<String> {
 }
 
 /// Returns the key in the search index of a word, or of another `kind` of term.
-pub(super) fn term(kind: &str, text: &[u8]) -> u64 {
+pub(super) fn term_hash(kind: &str, text: &[u8]) -> u64 {
     let hash = blake3::derive_key(
         "wmall 2026 search term v1",
         &[kind.as_bytes(), b":", text].concat(),
@@ -84,11 +84,11 @@ pub(super) fn term(kind: &str, text: &[u8]) -> u64 {
 }
 
 pub(super) fn word_term(word: &str) -> u64 {
-    term("word", word.as_bytes())
+    term_hash("word", word.as_bytes())
 }
 
 pub(super) fn category_term(category: &str) -> u64 {
-    term("category", words(category).join(" ").as_bytes())
+    term_hash("category", words(category).join(" ").as_bytes())
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Tests of orders, auctions, swaps, the buyback and the treasury's offer.
 
-use crate::market::clearing::{Quote, clear};
+use crate::market::clearing::{Quote, clear_auction};
 use crate::tests::fixtures::association::*;
 
 const TRADERS: [u8; 4] = [TEA, NOODLE, ALICE, BOB];
@@ -27,7 +27,7 @@ proptest! {
         };
         let most = (1..8).map(|price| offered(true, price).min(offered(false, price))).max().unwrap();
 
-        let (price, fills) = clear(&quotes, 3).unwrap_or_default();
+        let (price, fills) = clear_auction(&quotes, 3).unwrap_or_default();
         for is_bid in [true, false] {
             let side = quotes.iter().zip(&fills).filter(|(quote, _)| quote.is_bid == is_bid);
             prop_assert_eq!(side.clone().map(|(_, fill)| fill).sum::<u64>(), most);

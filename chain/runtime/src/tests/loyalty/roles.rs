@@ -311,14 +311,14 @@ fn another_module_cannot_reclaim_issue_or_post() {
         Intruder(|context| _ = crate::points::issue_bought(context, &account(TEA), 1)),
         Intruder(|context| _ = crate::members::charge_daily_limit(context, &account(TEA), 1)),
         Intruder(|context| {
-            let posting = crate::settlement::Posting {
+            let posting = crate::settlement::DepositPosting {
                 points: 0,
                 merchant: account(TEA),
                 kind: LineKind::PointsSold,
                 units: 1,
                 fee_bps: 0,
             };
-            _ = crate::settlement::post(context, posting);
+            _ = crate::settlement::post_to_deposit(context, posting);
         }),
     ];
 

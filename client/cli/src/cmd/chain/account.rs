@@ -88,7 +88,7 @@ impl std::str::FromStr for Recipient {
 impl Recipient {
     /// Returns the account id, after checking for mistakes that would lose funds. Rejects the
     /// ledger's escrow accounts, and a known public key that was given in place of an account id.
-    pub(crate) async fn checked(self, chain: &ChainClient) -> Outcome<AccountId> {
+    pub(crate) async fn checked_account_id(self, chain: &ChainClient) -> Outcome<AccountId> {
         if let Some(name) =
             account_name(&self.id).filter(|_| ![fee_pot(), wmall::treasury()].contains(&self.id))
         {

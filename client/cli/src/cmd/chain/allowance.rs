@@ -49,7 +49,7 @@ pub(super) async fn run(
                 context,
                 chain,
                 Act::Sponsor {
-                    account: account.checked(chain).await?,
+                    account: account.checked_account_id(chain).await?,
                     units,
                 }
                 .body(),

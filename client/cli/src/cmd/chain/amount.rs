@@ -12,7 +12,7 @@ use crate::cmd::prelude::*;
 pub(crate) use wmall_chain_api::show_amount;
 
 /// Maximum number of assets whose symbols one command looks up. Further ones are shown by id.
-const MAX_LABELS: usize = 64;
+const MAX_ASSET_LOOKUPS: usize = 64;
 const CONCURRENT_LOOKUPS: usize = 4;
 
 /// An asset, given by its id or its symbol.
@@ -108,7 +108,9 @@ impl AssetLabels {
         chain: &ChainClient,
         assets: impl IntoIterator<Item = AssetId>,
     ) -> Self {
-        let assets = BTreeSet::from_iter(assets).into_iter().take(MAX_LABELS);
+        let assets = BTreeSet::from_iter(assets)
+            .into_iter()
+            .take(MAX_ASSET_LOOKUPS);
         let found: Vec<_> = stream::iter(assets)
             .map(|id| chain.asset(id))
             .buffered(CONCURRENT_LOOKUPS)
@@ -138,7 +140,7 @@ impl AssetLabels {
         });
 
         let lookups = stream::iter(&merchants)
-            .take(MAX_LABELS)
+            .take(MAX_ASSET_LOOKUPS)
             .map(|merchant| chain.points(merchant));
         let programs: Vec<_> = lookups.buffered(CONCURRENT_LOOKUPS).collect().await;
         let points = BTreeMap::from_iter(
@@ -151,8 +153,10 @@ impl AssetLabels {
 
         let labels = Self::fetch(chain, assets).await;
         render(&mut |part| match part {
-            Part::Amount { asset, units } => Some(labels.show(*asset, *units)),
-            Part::Points { merchant, units } => Some(labels.show(*points.get(merchant)?, *units)),
+            Part::Amount { asset, units } => Some(labels.format_amount(*asset, *units)),
+            Part::Points { merchant, units } => {
+                Some(labels.format_amount(*points.get(merchant)?, *units))
+            }
             Part::Asset(asset) => Some(labels.name(*asset)),
             _ => None,
         })
@@ -175,7 +179,7 @@ impl AssetLabels {
     }
 
     /// Returns a text such as `2.50 TEA`.
-    pub(crate) fn show(&self, asset: AssetId, units: u64) -> String {
+    pub(crate) fn format_amount(&self, asset: AssetId, units: u64) -> String {
         let Some(info) = self.get(asset) else {
             return format!("{units} units of asset {asset}");
         };

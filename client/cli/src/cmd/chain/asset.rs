@@ -141,7 +141,7 @@ impl AssetSummary {
     }
 }
 
-fn malformed(error: serde_json::Error) -> Failure {
+fn malformed_asset_failure(error: serde_json::Error) -> Failure {
     Failure::local(
         "cannot read the validator's description of an asset",
         &error,
@@ -179,7 +179,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
             execute,
         } => {
             let (asset, units) = amount.resolve(chain, &asset).await?;
-            let to = to.checked(chain).await?;
+            let to = to.checked_account_id(chain).await?;
 
             let act = payments::Act::Issue {
                 asset,
@@ -216,11 +216,11 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
             let act = match (issuer, freeze.or(unfreeze)) {
                 (Some(issuer), _) => issuers::Act::SetIssuer {
                     asset,
-                    issuer: issuer.checked(chain).await?,
+                    issuer: issuer.checked_account_id(chain).await?,
                 },
                 (_, Some(account)) => issuers::Act::Freeze {
                     asset,
-                    account: account.checked(chain).await?,
+                    account: account.checked_account_id(chain).await?,
                     frozen: freeze.is_some(),
                 },
                 (None, None) => issuers::Act::SetSymbol {
@@ -236,7 +236,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
                     .run_query(queries::Assets { from }.decoded_as())
                     .await?)
             };
-            Listing::new(context.format, COLUMNS)
+            PagedListing::new(context.format, COLUMNS)
                 .print_all_by_id(
                     fetch,
                     |asset: &AssetSummary| asset.id.into(),
@@ -245,8 +245,8 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
                 .await
         }
         AssetCommand::Show { asset } => {
-            let shown: AssetSummary =
-                serde_json::from_value(json!(asset.info(chain).await?)).map_err(malformed)?;
+            let shown: AssetSummary = serde_json::from_value(json!(asset.info(chain).await?))
+                .map_err(malformed_asset_failure)?;
             context.format.print(&shown, |shown| {
                 COLUMNS
                     .iter()

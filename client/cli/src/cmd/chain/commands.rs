@@ -248,7 +248,7 @@ impl Context {
         })?;
 
         let client = ChainClient::new(chain, self.chain_timeout())?;
-        let file = self.chain_file(&client, "verified-epochs")?;
+        let file = self.per_chain_file_path(&client, "verified-epochs")?;
         Ok(client.with_epoch_file(&file))
     }
 }
@@ -256,7 +256,7 @@ impl Context {
 pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
     // These commands do not use the configured chain client.
     match command {
-        ChainCommand::Key(command) => return key::key(context, command).await,
+        ChainCommand::Key(command) => return key::run_key_command(context, command).await,
         ChainCommand::Token(args) => return token::create(context, args),
         ChainCommand::Init(args) => return init::init(context, args, None).await,
         ChainCommand::Genesis(command) => return genesis(context, command),
@@ -280,13 +280,13 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
             super::positions::list(context, &chain, account_id_of(account)?).await
         }
         ChainCommand::Close { id, execute } => {
-            super::positions::close(context, &chain, &id, &execute).await
+            super::positions::close_position(context, &chain, &id, &execute).await
         }
         ChainCommand::Cancel { id, execute } => {
-            payment::cancel(context, &chain, id, &execute).await
+            payment::cancel_scheduled_transfer(context, &chain, id, &execute).await
         }
         ChainCommand::Status => status::status(context, &chain).await,
-        ChainCommand::Seats => seats(context, &chain).await,
+        ChainCommand::Seats => print_validator_seats(context, &chain).await,
         ChainCommand::Transfer(args) => payment::transfer(context, &chain, args).await,
         ChainCommand::Hold(command) => hold::run(context, &chain, command).await,
         ChainCommand::Reference { sender, reference } => {
@@ -323,9 +323,10 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
             })?;
 
             council::check_signed(&transaction)?;
-            council::check_membership(&chain, &transaction.unsigned.body, force).await?;
+            council::check_enough_validators_running(&chain, &transaction.unsigned.body, force)
+                .await?;
             council::check_upgrade(&chain, &transaction.unsigned.body).await?;
-            council::announce_parameters(&chain, &transaction.unsigned.body).await?;
+            council::print_parameter_changes(&chain, &transaction.unsigned.body).await?;
 
             transaction::submit(context, &chain, &transaction, &args).await
         }
@@ -427,7 +428,7 @@ async fn ingest(
     })
 }
 
-async fn seats(context: &Context, chain: &ChainClient) -> Outcome {
+async fn print_validator_seats(context: &Context, chain: &ChainClient) -> Outcome {
     let view = chain.validators().await?;
     context.format.print(&view, |view| {
         let row = |seat: &wmall_chain_api::SeatView| {
@@ -501,7 +502,7 @@ async fn show_account(context: &Context, chain: &ChainClient, account: AccountAr
                 b.asset.to_string(),
                 b.balance.to_string(),
                 b.entries.to_string(),
-                labels.show(AssetId(b.asset), b.balance),
+                labels.format_amount(AssetId(b.asset), b.balance),
             ]
         };
         let head = format!("{}, as of block {}\n\n", proven.address, proven.height);

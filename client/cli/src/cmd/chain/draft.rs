@@ -58,7 +58,7 @@ pub(super) fn parse_shared_account(text: &str) -> Result<AccountId, String> {
 
 /// Checks that `out` is safe to overwrite. Fails if it is a non-empty file that does not decode as
 /// a `T`, so that a mistyped path cannot destroy a key file, for example.
-pub(crate) fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Outcome {
+pub(crate) fn check_safe_to_overwrite<T: bincode::Decode<()>>(out: &Path) -> Outcome {
     if !out
         .metadata()
         .is_ok_and(|meta| meta.is_file() && meta.len() > 0)
@@ -122,7 +122,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
     let fee = match fee_asset {
         Ok(asset) => AssetLabels::fetch(chain, [asset])
             .await
-            .show(asset, shown.max_fee)
+            .format_amount(asset, shown.max_fee)
             .to_string(),
         Err(_) => format!("{} units", shown.max_fee),
     };
@@ -181,7 +181,7 @@ pub(super) async fn sign(
         .sign(key)?;
 
     show(context, chain, &signed).await?;
-    replace(file, &encode(&signed))
+    replace_file_atomically(file, &encode(&signed))
 }
 
 pub(super) async fn run(context: &Context, chain: &ChainClient, command: DraftCommand) -> Outcome {

@@ -36,7 +36,7 @@ fn block_file_name(height: u64) -> String {
     format!("block-{height}.bin")
 }
 
-fn write(path: &Path, bytes: &[u8]) -> Outcome {
+fn write_unless_key_file(path: &Path, bytes: &[u8]) -> Outcome {
     wmall_runtime::key_material::protect(path)
         .and_then(|()| std::fs::write(path, bytes))
         .map_err(|e| Failure::local(format!("cannot write {}", path.display()), &e))
@@ -49,8 +49,8 @@ fn bad_proof(why: impl ToString) -> Failure {
 pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Outcome {
     let (block, epochs) = chain.export(height).await?;
     create_directory(dir)?;
-    write(&dir.join(block_file_name(height)), &encode(&block))?;
-    write(&dir.join(EPOCHS_FILE), &encode(&epochs))?;
+    write_unless_key_file(&dir.join(block_file_name(height)), &encode(&block))?;
+    write_unless_key_file(&dir.join(EPOCHS_FILE), &encode(&epochs))?;
 
     line(&format!(
         "{}: verify it with `wmall chain verify --height {height} --from {}`",
@@ -149,7 +149,7 @@ pub(crate) fn verify(
     };
 
     if let Some(file) = save {
-        write(file, &encode(&(client.chain().0, &found.checkpoint)))?;
+        write_unless_key_file(file, &encode(&(client.chain().0, &found.checkpoint)))?;
     }
 
     let verified = VerifiedBlock {
@@ -218,7 +218,9 @@ pub(crate) async fn audit(
         .await?;
 
     match chain.broken_invariant().await {
-        Ok(None) => context.confirm("a validator reports that the invariants of all modules hold"),
+        Ok(None) => {
+            context.print_notice("a validator reports that the invariants of all modules hold")
+        }
         Ok(Some(broken)) => {
             return Err(Failure::check(
                 "corrupt",

@@ -143,7 +143,9 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
                 Some(old) => channel_name(&old)
                     .map(channels::sections)
                     .unwrap_or_default(),
-                None => default_sections(channel.as_ref().map(wmall_proto::NodeName::as_str)),
+                None => {
+                    default_genesis_sections(channel.as_ref().map(wmall_proto::NodeName::as_str))
+                }
             };
             let predecessor = successor_of.zip(snapshots).map(succeed).transpose()?;
 
@@ -239,7 +241,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
 
 /// Returns the module settings for a new chain's genesis. They set `ledger.restricted`, so that an
 /// account with neither funds nor a permit cannot add data to the state.
-pub(super) fn default_sections(channel: Option<&str>) -> Sections {
+pub(super) fn default_genesis_sections(channel: Option<&str>) -> Sections {
     let mut sections = channel.map(channels::sections).unwrap_or_default();
     sections.insert(
         "ledger".into(),

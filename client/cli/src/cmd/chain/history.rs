@@ -44,7 +44,7 @@ pub(crate) struct HistoryArgs {
 
 /// Maximum number of transactions requested from a validator per call.
 const PAGE_SIZE: u32 = 100;
-const HIDDEN_ACTION: &str = "a batch that this token's role may not see whole";
+const REDACTED_ACTION_TEXT: &str = "a batch that this token's role may not see whole";
 
 /// A final transaction in the history of an account or topic.
 #[derive(Serialize, JsonSchema)]
@@ -81,7 +81,7 @@ struct ContractPayment {
 }
 
 impl ContractPayment {
-    fn of(receipt: &Receipt) -> Option<Self> {
+    fn from_receipt(receipt: &Receipt) -> Option<Self> {
         contracts::Event::of(receipt).find_map(|event| match event {
             contracts::Event::Paid {
                 contract,
@@ -137,7 +137,7 @@ impl HistoryEntry {
             id: entry.id,
             code: entry.code,
             sender: unsigned.map_or(Hex([0; 32]), |unsigned| unsigned.sender.into()),
-            act: unsigned.map_or(HIDDEN_ACTION.into(), |unsigned| {
+            act: unsigned.map_or(REDACTED_ACTION_TEXT.into(), |unsigned| {
                 wmall_chain_runtime::describe(&unsigned.body)
             }),
             description: unsigned.map(|unsigned| description(&unsigned.body, receipt.as_ref())),
@@ -151,7 +151,7 @@ impl HistoryEntry {
             contract_payment: receipt
                 .as_ref()
                 .filter(|_| unsigned.is_none())
-                .and_then(ContractPayment::of),
+                .and_then(ContractPayment::from_receipt),
         })
     }
 
@@ -159,7 +159,7 @@ impl HistoryEntry {
         let (sender, summary) = match (&self.description, &self.contract_payment) {
             (Some(action), _) => (address(self.sender), action.render(style)),
             (None, Some(payment)) => (address(payment.payer), payment.render(style)),
-            (None, None) => ("-".into(), HIDDEN_ACTION.into()),
+            (None, None) => ("-".into(), REDACTED_ACTION_TEXT.into()),
         };
         let outcome = match (self.code, self.repeats) {
             (0, None) => summary,

@@ -81,7 +81,7 @@ pub(crate) struct ListedHold {
 }
 
 async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> Outcome {
-    let mut listing = Listing::new(
+    let mut listing = PagedListing::new(
         context.format,
         &["hold", "amount", "payer", "payee", "expires"],
     );
@@ -121,8 +121,8 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
             Vec::from_iter(page.iter().map(|hold| AssetId(hold.asset))),
         )
         .await;
-        listing.page(&page, |hold| {
-            let amount = labels.show(AssetId(hold.asset), hold.units);
+        listing.print_page(&page, |hold| {
+            let amount = labels.format_amount(AssetId(hold.asset), hold.units);
             vec![
                 hold.id.to_string(),
                 amount,
@@ -150,7 +150,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             execute,
         } => {
             let (asset, units) = amount.resolve(chain, &asset).await?;
-            let to = to.checked(chain).await?;
+            let to = to.checked_account_id(chain).await?;
             let duration_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
             pay(
                 context,
@@ -184,7 +184,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             if units > terms.units {
                 let held = AssetLabels::fetch(chain, [terms.asset])
                     .await
-                    .show(terms.asset, terms.units);
+                    .format_amount(terms.asset, terms.units);
                 return Err(Failure::check(
                     "no_effect",
                     format!("hold {hold} has only {held}; nothing was sent"),
@@ -210,7 +210,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             let terms = chain.hold(id).await?;
             let amount = AssetLabels::fetch(chain, [terms.asset])
                 .await
-                .show(terms.asset, terms.units);
+                .format_amount(terms.asset, terms.units);
             context.format.print(&OpenHold { id, terms }, |_| {
                 let payer = terms.payer.address();
                 let payee = terms.payee.address();

@@ -47,7 +47,7 @@ const MIN_VALIDATORS: usize = 4;
 /// Validity of the validators' join tokens. It is short because they are used immediately.
 const TOKEN_TTL: Duration = Duration::from_secs(600);
 
-fn failed(error: impl Error + 'static) -> Failure {
+fn chain_creation_failure(error: impl Error + 'static) -> Failure {
     Failure::local("cannot create the chain", &error)
 }
 
@@ -67,7 +67,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
     }
     validators
         .iter()
-        .try_for_each(|validator| store_name(channel, &validator.name).map(drop))?;
+        .try_for_each(|validator| store_user_name(channel, &validator.name).map(drop))?;
 
     let names: BTreeSet<_> = validators.iter().map(|v| &v.name).collect();
     let addresses: BTreeSet<_> = validators.iter().map(|v| &v.address).collect();
@@ -83,7 +83,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
     if !files.exists() {
         create_genesis(&dir, &validators, council, channel, protocol)?;
     }
-    let genesis = files.load().map_err(failed)?;
+    let genesis = files.load().map_err(chain_creation_failure)?;
 
     let is_in_genesis = |v: &MetadataAddress| {
         let address = v.address.to_string();
@@ -93,7 +93,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
                 .iter()
                 .any(|known| known.address == address)
     };
-    if channel_name(&files.sections().map_err(failed)?) != channel {
+    if channel_name(&files.sections().map_err(chain_creation_failure)?) != channel {
         return Err(Failure::usage(format!(
             "{} already contains the genesis of another chain",
             dir.display()
@@ -161,7 +161,7 @@ fn create_genesis(
     let final_dir = dir.join("genesis");
     let staged = dir.join("genesis.new");
     if staged.exists() {
-        std::fs::remove_dir_all(&staged).map_err(failed)?;
+        std::fs::remove_dir_all(&staged).map_err(chain_creation_failure)?;
     }
 
     let files = GenesisFiles::new(&staged);
@@ -172,14 +172,14 @@ fn create_genesis(
         ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
     };
     files
-        .create_with(&chain, &super::genesis::default_sections(channel))
-        .map_err(failed)?;
+        .create_with(&chain, &super::genesis::default_genesis_sections(channel))
+        .map_err(chain_creation_failure)?;
 
     validators
         .iter()
         .try_for_each(|validator| create_validator_dir(dir, &files, validator))?;
-    files.load().map_err(failed)?;
-    std::fs::rename(staged, final_dir).map_err(failed)
+    files.load().map_err(chain_creation_failure)?;
+    std::fs::rename(staged, final_dir).map_err(chain_creation_failure)
 }
 
 /// Returns the given council keys or, if there are none, the key in `council.key`, which is generated if it
@@ -195,8 +195,8 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Outcome<Vec<Hex>> {
         return Ok(vec![Hex(load_key_file(&path)?.public())]);
     }
 
-    let key = KeyFile::generate().map_err(failed)?;
-    key.save(&path).map_err(failed)?;
+    let key = KeyFile::generate().map_err(chain_creation_failure)?;
+    key.save(&path).map_err(chain_creation_failure)?;
     Ok(vec![Hex(key.public())])
 }
 
@@ -240,7 +240,7 @@ pub(crate) async fn provision_validator(
 ) -> Outcome {
     let copy = node_dir.join("genesis");
     if !GenesisFiles::new(&copy).exists() {
-        genesis.copy_to(&copy).map_err(failed)?;
+        genesis.copy_to(&copy).map_err(chain_creation_failure)?;
     }
 
     let chain = Some(ChainConfig {
@@ -254,20 +254,25 @@ pub(crate) async fn provision_validator(
     };
     join::write_config(&node_dir.join("client.toml"), config.to_text())?;
 
-    enrol(store, node_dir, &store_name(channel, name)?, scopes).await
+    register_store_user(store, node_dir, &store_user_name(channel, name)?, scopes).await
 }
 
 /// Returns a validator's user name in the store. For a channel, the name is prefixed with the
 /// channel's name. Validators with the same name on different chains thus become different users,
 /// and do not share bucket permissions.
-pub(crate) fn store_name(channel: Option<&str>, name: &NodeName) -> Outcome<NodeName> {
+pub(crate) fn store_user_name(channel: Option<&str>, name: &NodeName) -> Outcome<NodeName> {
     channel.map_or(Ok(name.clone()), |channel| {
         NodeName::new(format!("{channel}-{name}")).map_err(Failure::usage)
     })
 }
 
 /// Registers a validator as a user of the store with the given scopes, unless it already has an identity.
-async fn enrol(store: &Client, node_dir: &Path, name: &NodeName, scopes: &[Scope]) -> Outcome {
+async fn register_store_user(
+    store: &Client,
+    node_dir: &Path,
+    name: &NodeName,
+    scopes: &[Scope],
+) -> Outcome {
     let identity = node_dir.join("identity");
     if Identity::exists(&identity) {
         return Ok(());

@@ -71,10 +71,10 @@ pub(crate) struct KeySummary {
     address: String,
 }
 
-pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
+pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> Outcome {
     let key = match command {
         KeyCommand::Rotate { out, execute } => {
-            return super::recovery::rotate(context, &out, &execute).await;
+            return super::recovery::rotate_account_key(context, &out, &execute).await;
         }
         KeyCommand::New { file, account } => {
             let key =
@@ -82,7 +82,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
             let key = key.for_account(account.unwrap_or(key.account()));
             key.save(&file)
                 .map_err(|e| Failure::local("cannot write the key file", &e))?;
-            context.confirm(format!("created {}", file.display()));
+            context.print_notice(format!("created {}", file.display()));
             key
         }
         KeyCommand::Show { file } => load_key_file(&file)?,
@@ -94,7 +94,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
             let key = load_key_file(&file)?;
             key.seal(&out, &passphrase.read(true)?)
                 .map_err(seal_failure)?;
-            context.confirm(format!("created {}", out.display()));
+            context.print_notice(format!("created {}", out.display()));
             key
         }
         KeyCommand::Import {
@@ -110,7 +110,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
 
             key.save(&out)
                 .map_err(|e| Failure::local("cannot write the key file", &e))?;
-            context.confirm(format!("created {}", out.display()));
+            context.print_notice(format!("created {}", out.display()));
             key
         }
     };

@@ -53,7 +53,7 @@ pub(crate) async fn transfer(
     args: TransferArgs,
 ) -> Outcome {
     let (asset, units) = args.amount.resolve(chain, &args.asset).await?;
-    let to = args.to.checked(chain).await?;
+    let to = args.to.checked_account_id(chain).await?;
 
     let plain = match args.after {
         Some(after) => {
@@ -156,7 +156,7 @@ pub(crate) async fn show_reference(
 }
 
 /// Runs `chain cancel`.
-pub(crate) async fn cancel(
+pub(crate) async fn cancel_scheduled_transfer(
     context: &Context,
     chain: &ChainClient,
     id: Hex,

@@ -108,7 +108,7 @@ pub(super) async fn closing_actions(
         .filter_map(|position| position.action))
 }
 
-pub(super) async fn close(
+pub(super) async fn close_position(
     context: &Context,
     chain: &ChainClient,
     id: &str,

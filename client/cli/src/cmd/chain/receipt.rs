@@ -74,22 +74,30 @@ fn describe_event(event: &Event, labels: &AssetLabels) -> (&'static str, String)
             "transfer",
             format!(
                 "{} from {} to {}",
-                labels.show(asset, units),
+                labels.format_amount(asset, units),
                 address(from),
                 address(to)
             ),
         ),
         Some(LedgerEvent::Issue { asset, to, units }) => (
             "issue",
-            format!("{} to {}", labels.show(asset, units), address(to)),
+            format!("{} to {}", labels.format_amount(asset, units), address(to)),
         ),
         Some(LedgerEvent::Burn { asset, from, units }) => (
             "burn",
-            format!("{} of {}", labels.show(asset, units), address(from)),
+            format!(
+                "{} of {}",
+                labels.format_amount(asset, units),
+                address(from)
+            ),
         ),
         Some(LedgerEvent::Fee { asset, from, units }) => (
             "fee",
-            format!("{} from {}", labels.show(asset, units), address(from)),
+            format!(
+                "{} from {}",
+                labels.format_amount(asset, units),
+                address(from)
+            ),
         ),
         Some(LedgerEvent::Hold {
             hold,
@@ -116,7 +124,7 @@ fn describe_event(event: &Event, labels: &AssetLabels) -> (&'static str, String)
     }
 }
 
-fn describe_contract(event: contracts::Event) -> Option<(&'static str, String)> {
+fn describe_contract_event(event: contracts::Event) -> Option<(&'static str, String)> {
     Some(match event {
         contracts::Event::Deployed { contract } => (
             "contract",
@@ -218,7 +226,7 @@ pub(crate) async fn print(
         };
         let debts = debts
             .iter()
-            .map(|(asset, debt)| ("debt", labels.show(*asset, *debt)));
+            .map(|(asset, debt)| ("debt", labels.format_amount(*asset, *debt)));
         let events = receipt
             .events
             .iter()
@@ -238,7 +246,7 @@ pub(crate) async fn print(
             .chain(events)
             .chain(proposal)
             .chain(order)
-            .chain(contracts::Event::of(receipt).filter_map(describe_contract))
+            .chain(contracts::Event::of(receipt).filter_map(describe_contract_event))
             .chain(done.reason.clone().map(|reason| ("failed", reason)));
         let head = format!("{} is final in block {}", done.id, done.height);
         lines.fold(head, |all, (name, text)| {

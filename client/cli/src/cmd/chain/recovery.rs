@@ -68,7 +68,11 @@ pub(crate) enum RecoveryCommand {
 
 /// Replaces an account's key. The new key is saved to `out` before the transaction is sent, so a
 /// second run can resume with that file.
-pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) -> Outcome {
+pub(super) async fn rotate_account_key(
+    context: &Context,
+    out: &Path,
+    args: &ExecuteArgs,
+) -> Outcome {
     let chain = context.chain()?;
     let old = args.key()?;
     let keys = chain
@@ -96,7 +100,7 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
     }
 
     if keys == [new.public()] {
-        context.confirm(format!("{} is already the account's key", out.display()));
+        context.print_notice(format!("{} is already the account's key", out.display()));
         return Ok(());
     }
     if keys != [old.public()] {
@@ -109,7 +113,7 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
         new.save(out)
             .map_err(|error| Failure::local("cannot write the key file", &error))?;
     }
-    context.confirm(format!(
+    context.print_notice(format!(
         "the new key is in {}; back it up, and keep the old one until the change is final",
         out.display()
     ));
@@ -170,7 +174,7 @@ fn describe(
         )
     });
 
-    fields(
+    format_fields(
         [("rule", rule)]
             .into_iter()
             .chain(guardian_rows)
@@ -204,7 +208,7 @@ pub(super) async fn run(
             new_key,
             out,
         } => {
-            return propose(
+            return draft_and_save_decision(
                 context,
                 chain,
                 Act::Recover {

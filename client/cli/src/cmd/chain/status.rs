@@ -167,5 +167,5 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
 
     status
         .halted
-        .map_or(Ok(()), |why| Err(Failure::halted(&why)))
+        .map_or(Ok(()), |why| Err(Failure::chain_halted(&why)))
 }

@@ -56,7 +56,7 @@ pub(super) fn create(context: &Context, args: TokenArgs) -> Outcome {
 
     let token = Token::add_with_role(&file, &name, role)
         .map_err(|e| Failure::local("cannot add the token", &e))?;
-    context.confirm(format!(
+    context.print_notice(format!(
         "added {name} to {}; the token is shown only once",
         file.display()
     ));

@@ -73,7 +73,7 @@ impl ExecuteArgs {
     }
 
     /// Returns the accounts that the transaction shows as its sender and its fee payer.
-    pub(crate) fn payers(&self) -> Outcome<Vec<AccountId>> {
+    pub(crate) fn sender_and_fee_payer_accounts(&self) -> Outcome<Vec<AccountId>> {
         let keys = [&self.sign.key]
             .into_iter()
             .chain(&self.sponsor)
@@ -109,7 +109,7 @@ pub(crate) struct Unexecuted {
     unreachable: Vec<String>,
 }
 
-fn stage(args: &SendArgs) -> Stage {
+fn stage_to_wait_for(args: &SendArgs) -> Stage {
     if args.until == Until::Ordered {
         Stage::Ordered
     } else {
@@ -117,7 +117,7 @@ fn stage(args: &SendArgs) -> Stage {
     }
 }
 
-async fn is_known(chain: &ChainClient, id: Hex) -> bool {
+async fn is_pending_or_in_block(chain: &ChainClient, id: Hex) -> bool {
     use TransactionState::{Final, Ordered, Pending};
     chain
         .transaction_status(id)
@@ -128,7 +128,7 @@ async fn is_known(chain: &ChainClient, id: Hex) -> bool {
 /// Simulates an action, and fails if the chain would reject it. Returns the plan for sending it.
 ///
 /// Returns `None` with `--draft` or `--skip-simulation`, and if the simulation could not be run.
-pub(crate) async fn check(
+pub(crate) async fn simulate_and_plan(
     chain: &ChainClient,
     action: impl Into<Provable>,
     args: &ExecuteArgs,
@@ -169,7 +169,7 @@ pub(crate) async fn execute_proven(
 ) -> Outcome {
     let key = args.key()?;
     if let Some(file) = &args.draft {
-        draft::check_replaceable::<Transaction>(file)?;
+        draft::check_safe_to_overwrite::<Transaction>(file)?;
         let draft = chain
             .draft_proven(key.account(), args.fee_payer, &action)
             .await?;
@@ -178,11 +178,16 @@ pub(crate) async fn execute_proven(
 
     let sponsor = args.sponsor()?;
     let planner = chain.planner(&key).sponsor(sponsor.as_ref());
-    let executed = match check(chain, action.clone(), args).await? {
-        Some(plan) => planner.send(plan, stage(&args.send)).await?,
+    let executed = match simulate_and_plan(chain, action.clone(), args).await? {
+        Some(plan) => planner.send(plan, stage_to_wait_for(&args.send)).await?,
         None => {
             chain
-                .execute_proven(&key, sponsor.as_ref(), &action, stage(&args.send))
+                .execute_proven(
+                    &key,
+                    sponsor.as_ref(),
+                    &action,
+                    stage_to_wait_for(&args.send),
+                )
                 .await?
         }
     };
@@ -213,12 +218,14 @@ pub(crate) async fn submit(
     if !args.skip_simulation
         && let Err(rejected @ PlanError::Rejected(_)) =
             chain.check(&transaction.unsigned, &signers).await
-        && !is_known(chain, id).await
+        && !is_pending_or_in_block(chain, id).await
     {
         return Err(failure_with_amounts(chain, rejected).await);
     }
 
-    let sent = chain.send_draft(transaction, stage(args)).await?;
+    let sent = chain
+        .send_draft(transaction, stage_to_wait_for(args))
+        .await?;
     print_acknowledged(context, chain, id, &transaction.unsigned, &sent, args).await
 }
 
@@ -262,7 +269,7 @@ pub(crate) async fn print_repeated(
     chain: &ChainClient,
     first: &Referenced,
 ) -> Outcome {
-    context.confirm(
+    context.print_notice(
         "note: the reference was used before; this is the first result, and nothing was paid or changed again",
     );
     print_first_use(context, chain, first.transaction.into(), first.height, true).await
@@ -339,7 +346,7 @@ pub(crate) async fn show(
             return out
                 .write_all(&data)
                 .and_then(|()| out.flush())
-                .map_err(|e| Failure::stdout(&e));
+                .map_err(|e| Failure::from_stdout_error(&e));
         }
 
         if file.is_file()
@@ -355,8 +362,8 @@ pub(crate) async fn show(
             return Err(Failure::usage(why).hint("choose another file for -O"));
         }
 
-        replace(file, &data)?;
-        context.confirm(format!("saved {}", file.display()));
+        replace_file_atomically(file, &data)?;
+        context.print_notice(format!("saved {}", file.display()));
     }
 
     match (&status.receipt, status.height) {
@@ -376,7 +383,7 @@ pub(crate) async fn show(
         valid_until_ms,
         unreachable,
     };
-    context.format.print(&shown, describe)?;
+    context.format.print(&shown, describe_unexecuted)?;
 
     let (code, why) = match state {
         TransactionState::Dropped => ("dropped", "was dropped"),
@@ -391,7 +398,7 @@ pub(crate) async fn show(
     Err(Failure::check(code, format!("transaction {id} {why}")).hint(hint))
 }
 
-fn describe(shown: &Unexecuted) -> String {
+fn describe_unexecuted(shown: &Unexecuted) -> String {
     let until = |verb: &str| {
         shown.valid_until_ms.map_or_else(String::new, |ms| {
             format!("; {verb} {}", time(ms.saturating_add(999)))

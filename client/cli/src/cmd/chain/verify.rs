@@ -51,7 +51,7 @@ pub(crate) enum Verified {
 }
 
 /// Appends one line for each text, number or flag in `value`. Account ids become addresses.
-fn add_lines(path: &str, value: &Value, out: &mut String) {
+fn append_json_fields_as_lines(path: &str, value: &Value, out: &mut String) {
     const ACCOUNT_FIELDS: [&str; 8] = [
         "account",
         "merchant",
@@ -78,11 +78,11 @@ fn add_lines(path: &str, value: &Value, out: &mut String) {
     match value {
         Value::Object(fields) => fields
             .iter()
-            .for_each(|(name, field)| add_lines(&child(name), field, out)),
+            .for_each(|(name, field)| append_json_fields_as_lines(&child(name), field, out)),
         Value::Array(items) => items
             .iter()
             .enumerate()
-            .for_each(|(at, item)| add_lines(&child(&at), item, out)),
+            .for_each(|(at, item)| append_json_fields_as_lines(&child(&at), item, out)),
         Value::Null => {}
         Value::String(text) => match text.parse::<wmall_ledger::AccountId>() {
             Ok(account) if is_account => *out += &format!("  {path}: {}\n", account.address()),
@@ -120,7 +120,7 @@ fn describe(
     subject
         .into_iter()
         .chain([value])
-        .for_each(|value| add_lines("", value, &mut text));
+        .for_each(|value| append_json_fields_as_lines("", value, &mut text));
     text
 }
 

@@ -11,14 +11,14 @@ use wmall_proto::insight::{InsightQuery, UsageRecord};
 
 use super::growth::ChainGrowth;
 use super::insight::{describe_tables, fetch_report};
-use super::scenario::{ScenarioArgs, needs_upgrade};
+use super::scenario::{ScenarioArgs, needs_upgrade_error};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{bytes, date, ratio, table};
+use crate::output::{format_bytes, format_capacity_ratio, format_forecast_date, table};
 
 /// Maximum number of disks that a table shows, starting with the fullest. JSON output lists all
 /// disks.
-const FULLEST_DISKS: usize = 12;
+const MAX_DISKS_IN_TABLE: usize = 12;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CapacityCommand {
@@ -61,13 +61,13 @@ pub(crate) async fn capacity(
         None => show(context, &store).await,
         Some(CapacityCommand::Forecast(changes)) => forecast(context, &store, changes).await,
         Some(CapacityCommand::Plan(changes)) => plan(context, &store, changes).await,
-        Some(CapacityCommand::History) => history(context, &store).await,
+        Some(CapacityCommand::History) => print_usage_history(context, &store).await,
     };
     store.close().await;
     result
 }
 
-async fn usage(store: &Client) -> Result<Usage, Failure> {
+async fn fetch_usage(store: &Client) -> Result<Usage, Failure> {
     Ok(fetch_report(store, InsightQuery::Usage)
         .await?
         .unwrap_or_default())
@@ -76,13 +76,13 @@ async fn usage(store: &Client) -> Result<Usage, Failure> {
 async fn show(context: &Context, store: &Client) -> Result<(), Failure> {
     let shown = ShownCapacity {
         report: store.status().await?.capacity,
-        usage: usage(store).await?,
+        usage: fetch_usage(store).await?,
     };
     context
         .format
         .print(&shown, |ShownCapacity { report, usage }| {
             describe(report)
-                + &describe_parts(&usage.parts)
+                + &describe_pools_zones_and_disks(&usage.parts)
                 + &describe_tables([
                     tables::accounts(&usage.accounts),
                     tables::buckets(&usage.buckets),
@@ -90,10 +90,10 @@ async fn show(context: &Context, store: &Client) -> Result<(), Failure> {
         })
 }
 
-async fn history(context: &Context, store: &Client) -> Result<(), Failure> {
+async fn print_usage_history(context: &Context, store: &Client) -> Result<(), Failure> {
     let records: Vec<UsageRecord> = fetch_report(store, InsightQuery::History)
         .await?
-        .ok_or_else(needs_upgrade)?;
+        .ok_or_else(needs_upgrade_error)?;
     context
         .format
         .print(&records, |records| match records.is_empty() {
@@ -114,16 +114,19 @@ async fn plan(context: &Context, store: &Client, changes: ScenarioArgs) -> Resul
         let harms = outcome
             .transfers
             .iter()
-            .flat_map(tables::harms)
+            .flat_map(tables::describe_plan_losses)
             .map(|harm| format!("warning: {harm}\n"));
-        let transfers = outcome.transfers.iter().flat_map(tables::effects);
+        let transfers = outcome
+            .transfers
+            .iter()
+            .flat_map(tables::describe_plan_effects);
         format!(
             "{}current ratio {}; with the planned changes:\n{}\n\n{}{}\n\n{}",
             String::from_iter(harms),
-            ratio(now.capacity.ratio_ppm),
+            format_capacity_ratio(now.capacity.ratio_ppm),
             describe(&outcome.whole.capacity),
             Vec::from_iter(transfers).join("\n"),
-            describe_parts(&outcome.parts),
+            describe_pools_zones_and_disks(&outcome.parts),
             describe_forecast(outcome.whole.forecast.as_ref(), now.now_ms),
         )
     })
@@ -134,10 +137,15 @@ async fn forecast(context: &Context, store: &Client, changes: ScenarioArgs) -> R
     let mut harms = Vec::new();
     let is_plain = changes == ScenarioArgs::default();
     let parts = if is_plain {
-        usage(store).await?.parts
+        fetch_usage(store).await?.parts
     } else {
         let outcome = changes.evaluate(store).await?;
-        harms.extend(outcome.transfers.iter().flat_map(tables::harms));
+        harms.extend(
+            outcome
+                .transfers
+                .iter()
+                .flat_map(tables::describe_plan_losses),
+        );
         status.capacity = outcome.whole.capacity;
         status.forecast = outcome.whole.forecast;
         outcome.parts
@@ -157,7 +165,7 @@ async fn forecast(context: &Context, store: &Client, changes: ScenarioArgs) -> R
             .as_ref()
             .map(|chain| chain.describe(status.now_ms))
             .unwrap_or_default()
-        + &describe_parts(&parts);
+        + &describe_pools_zones_and_disks(&parts);
     let is_known = status.forecast.is_some() || chain.is_some() || !is_plain;
     let shown = is_known.then_some(WithChain {
         forecast: status.forecast,
@@ -167,12 +175,12 @@ async fn forecast(context: &Context, store: &Client, changes: ScenarioArgs) -> R
     context.format.print(&shown, |_| text.clone())
 }
 
-fn describe_parts(parts: &Parts) -> String {
+fn describe_pools_zones_and_disks(parts: &Parts) -> String {
     let advice = parts
         .to_add
         .as_ref()
         .map_or(String::new(), |nodes| format!("\n\n{}", nodes.describe()));
-    let rest = match parts.disks.len().saturating_sub(FULLEST_DISKS) {
+    let rest = match parts.disks.len().saturating_sub(MAX_DISKS_IN_TABLE) {
         0 => String::new(),
         count => format!("\nand {count} more disks; `-o json` lists all"),
     };
@@ -180,7 +188,7 @@ fn describe_parts(parts: &Parts) -> String {
         + &describe_tables([
             tables::pools(parts),
             tables::zones(parts),
-            tables::disks(parts, FULLEST_DISKS),
+            tables::disks(parts, MAX_DISKS_IN_TABLE),
         ])
         + &rest
 }
@@ -192,14 +200,18 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
 
     let per_day = |n: i64| {
         let sign = if n < 0 { "-" } else { "" };
-        format!("{sign}{}", bytes(n.unsigned_abs()))
+        format!("{sign}{}", format_bytes(n.unsigned_abs()))
     };
     let row = |c: &Crossing| match c.reached {
-        true => vec![ratio(c.ratio_ppm), "reached".into(), "reached".into()],
+        true => vec![
+            format_capacity_ratio(c.ratio_ppm),
+            "reached".into(),
+            "reached".into(),
+        ],
         false => vec![
-            ratio(c.ratio_ppm),
-            date(c.p50_ms, now_ms),
-            date(c.p90_ms, now_ms),
+            format_capacity_ratio(c.ratio_ppm),
+            format_forecast_date(c.p50_ms, now_ms),
+            format_forecast_date(c.p90_ms, now_ms),
         ],
     };
     let basis = match forecast.samples {
@@ -223,7 +235,7 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
 
 fn describe(report: &CapacityReport) -> String {
     if report.lacks_nodes() {
-        let fill = ratio(report.held_ppm);
+        let fill = format_capacity_ratio(report.held_ppm);
         return format!(
             "too few nodes are in service for a pool's redundancy scheme; their disks are filled to {fill}"
         );
@@ -243,7 +255,11 @@ fn describe(report: &CapacityReport) -> String {
 
     let loss = |what: &str, loss: &Option<Loss>| {
         loss.as_ref().map_or_else(String::new, |l| {
-            format!("\n  without {what:<6} {} ({})", ratio(l.ratio_ppm), l.name)
+            format!(
+                "\n  without {what:<6} {} ({})",
+                format_capacity_ratio(l.ratio_ppm),
+                l.name
+            )
         })
     };
     let fullest = report
@@ -255,15 +271,15 @@ fn describe(report: &CapacityReport) -> String {
         "completeness ratio  {} ({})  {meaning}\n\u{20} overall        {}: {} needed, {} usable given the \
          zones, {} raw\n\u{20} disks hold     {}\n\u{20} fullest disk   {}{fullest}\n\u{20} not compacted  \
          {}{}{}",
-        ratio(report.ratio_ppm),
+        format_capacity_ratio(report.ratio_ppm),
         report.fullness(),
-        ratio(report.overall_ppm),
-        bytes(report.needed_bytes),
-        bytes(report.total_bytes),
-        bytes(report.raw_bytes),
-        ratio(report.held_ppm),
-        ratio(report.fullest_ppm),
-        bytes(report.dead_bytes),
+        format_capacity_ratio(report.overall_ppm),
+        format_bytes(report.needed_bytes),
+        format_bytes(report.total_bytes),
+        format_bytes(report.raw_bytes),
+        format_capacity_ratio(report.held_ppm),
+        format_capacity_ratio(report.fullest_ppm),
+        format_bytes(report.dead_bytes),
         loss("node", &report.without_largest_node),
         loss("zone", &report.without_largest_zone),
     )

@@ -10,7 +10,7 @@ use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::bytes;
+use crate::output::format_bytes;
 
 /// Options shared by the commands that drain a node or disk.
 #[derive(Debug, clap::Args)]
@@ -133,7 +133,7 @@ fn describe_drain(view: &DrainView, dry_run: bool) -> String {
         return format!("{what} is empty: it stores no data that the cluster needs");
     }
 
-    let size = bytes(*size);
+    let size = format_bytes(*size);
     match (dry_run, stuck) {
         (true, 0) => {
             format!(

@@ -40,7 +40,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
             lines,
             has_earlier: earlier,
             next,
-        } = latest(&store, limit).await?;
+        } = fetch_latest_events(&store, limit).await?;
         if args.follow {
             print_each(context, &store.topology(), &lines)?;
             return follow(context, &store, next).await;
@@ -91,7 +91,10 @@ pub(crate) struct LatestEvents {
 }
 
 /// Reads the whole event log, and returns its last `limit` events.
-pub(crate) async fn latest(store: &Client, limit: usize) -> Result<LatestEvents, ClientError> {
+pub(crate) async fn fetch_latest_events(
+    store: &Client,
+    limit: usize,
+) -> Result<LatestEvents, ClientError> {
     let mut latest = LatestEvents {
         lines: Vec::new(),
         has_earlier: false,

@@ -11,7 +11,7 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 
 /// How long `on` waits for the existing objects to be indexed.
-const INDEX_WAIT: Duration = Duration::from_secs(10);
+const INDEXING_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Switch {
@@ -35,7 +35,10 @@ pub(super) async fn run(context: &Context, setting: Option<Switch>) -> Result<()
     }
 
     let mut grants = store.enforcement().await?;
-    while grants == Enforcement::Indexing && setting.is_some() && started.elapsed() < INDEX_WAIT {
+    while grants == Enforcement::Indexing
+        && setting.is_some()
+        && started.elapsed() < INDEXING_TIMEOUT
+    {
         tokio::time::sleep(Duration::from_millis(100)).await;
         grants = store.enforcement().await?;
     }

@@ -11,7 +11,7 @@ use wmall_rbft::Sequence;
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{bytes, date, ratio, table};
+use crate::output::{format_bytes, format_capacity_ratio, format_forecast_date, table};
 
 /// Number of most recent segments to measure.
 const MEASURED_SEGMENTS: u64 = 100;
@@ -51,7 +51,7 @@ struct ChainCrossing {
 impl ChainCrossing {
     /// Extrapolates when the threshold is reached, assuming that the ratio is proportional to the bytes
     /// needed.
-    fn of(ratio_ppm: u64, capacity: &CapacityReport, per_day: u64, now_ms: u64) -> Self {
+    fn extrapolate(ratio_ppm: u64, capacity: &CapacityReport, per_day: u64, now_ms: u64) -> Self {
         // If too few nodes are in service for a pool's redundancy, the completeness ratio does not
         // measure disk space. Use the actual fill level of the disks instead.
         let present_ppm = if capacity.lacks_nodes() {
@@ -114,7 +114,7 @@ impl ChainGrowth {
 
         // Measure the longest run of contiguous segments.
         let segments = (0..all.len())
-            .map(|at| contiguous_run(&all[at..]))
+            .map(|at| contiguous_segments(&all[at..]))
             .max_by_key(Vec::len)
             .unwrap_or_default();
         let Some(((last, _), (first, _))) = segments.first().zip(segments.last()) else {
@@ -150,7 +150,9 @@ impl ChainGrowth {
             CapacityLevel::DANGER_PPM,
             1_000_000,
         ]
-        .map(|ratio| ChainCrossing::of(ratio, &status.capacity, stored_per_day, status.now_ms));
+        .map(|ratio| {
+            ChainCrossing::extrapolate(ratio, &status.capacity, stored_per_day, status.now_ms)
+        });
         let bytes_per_block = total / blocks;
         Ok(Some(Self {
             blocks,
@@ -167,17 +169,17 @@ impl ChainGrowth {
             let at = if crossing.reached {
                 "reached".into()
             } else {
-                date(crossing.at_ms, now_ms)
+                format_forecast_date(crossing.at_ms, now_ms)
             };
-            vec![ratio(crossing.ratio_ppm), at]
+            vec![format_capacity_ratio(crossing.ratio_ppm), at]
         });
 
         format!(
             "\n\nthe chain  {} per day on disk: {} per day of blocks averaging {}, measured over the last \
              {} blocks\n\n{}",
-            bytes(self.stored_per_day),
-            bytes(self.bytes_per_day),
-            bytes(self.bytes_per_block),
+            format_bytes(self.stored_per_day),
+            format_bytes(self.bytes_per_day),
+            format_bytes(self.bytes_per_block),
             self.blocks,
             table(&["ratio", "if only the chain grows"], rows)
         )
@@ -187,7 +189,7 @@ impl ChainGrowth {
 /// Returns `all[0]` and the segments that precede it without a gap in block heights, newest first.
 /// Entries that do not fit are skipped, because a validator may have uploaded files with arbitrary
 /// names.
-fn contiguous_run(all: &[(ArchiveName, u64)]) -> Vec<(ArchiveName, u64)> {
+fn contiguous_segments(all: &[(ArchiveName, u64)]) -> Vec<(ArchiveName, u64)> {
     let mut run: Vec<(ArchiveName, u64)> = Vec::new();
     for (name, size) in all {
         if run
@@ -212,7 +214,7 @@ mod tests {
             ..CapacityReport::default()
         };
         let day = DAY_MS as u64;
-        let at = |ratio, per_day| ChainCrossing::of(ratio, &capacity, per_day, 7).at_ms;
+        let at = |ratio, per_day| ChainCrossing::extrapolate(ratio, &capacity, per_day, 7).at_ms;
 
         assert_eq!(at(850_000, 10_000), Some(7 + 10 * day));
         assert_eq!(at(700_000, 10_000), None, "reached");

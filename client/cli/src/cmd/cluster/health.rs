@@ -17,7 +17,7 @@ use wmall_proto::release::WIDE_AREA;
 use wmall_proto::status::ClusterStatus;
 use wmall_proto::{Address, BucketName};
 
-use super::insight::{describe_trees, survey};
+use super::insight::{describe_finding_trees, fetch_cluster_survey};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
@@ -46,7 +46,7 @@ pub(crate) async fn run(
     mailbox: Option<ServiceUrl>,
 ) -> Result<(), Failure> {
     if command.is_none() && context.client_config()?.metadata.is_empty() {
-        context.confirm(
+        context.print_notice(
             "note: the configuration lists no metadata nodes, so only the chain is checked",
         );
         let (answers, of_chain, of_mailbox) = tokio::join!(
@@ -54,7 +54,7 @@ pub(crate) async fn run(
             chain_findings(context),
             mailbox_findings(mailbox)
         );
-        return report(
+        return print_health_report(
             context,
             &Survey::default(),
             &[chain_health(&answers?), of_chain, of_mailbox].concat(),
@@ -76,7 +76,7 @@ pub(crate) async fn run(
         return Ok(());
     }
 
-    let survey = survey(&store).await?;
+    let survey = fetch_cluster_survey(&store).await?;
     let (answers, of_chain, of_mailbox) = tokio::join!(
         validator_statuses(context),
         chain_findings(context),
@@ -85,7 +85,7 @@ pub(crate) async fn run(
     let findings = all_findings(&store, &survey, &answers?, [of_chain, of_mailbox].concat());
     store.close().await;
 
-    report(context, &survey, &findings)
+    print_health_report(context, &survey, &findings)
 }
 
 /// Returns the findings about the store and the validators, together with the findings in `others`.
@@ -107,12 +107,16 @@ pub(super) fn all_findings(
     findings
 }
 
-fn report(context: &Context, survey: &Survey, findings: &[Finding]) -> Result<(), Failure> {
+fn print_health_report(
+    context: &Context,
+    survey: &Survey,
+    findings: &[Finding],
+) -> Result<(), Failure> {
     let trees = diagnose(survey, findings);
     let all = Vec::from_iter(trees.iter().flat_map(Tree::all));
     context.format.print(&all, |all| match all.is_empty() {
         true => "healthy: nothing needs attention".into(),
-        false => describe_trees(&trees),
+        false => describe_finding_trees(&trees),
     })?;
 
     match worst(findings) {
@@ -146,7 +150,7 @@ pub(crate) async fn validator_statuses(
 
 /// Returns measurements of the network links between the store's nodes. The result is empty below
 /// feature level `WIDE_AREA`, which introduces these measurements.
-pub(crate) async fn store_network(
+pub(crate) async fn store_network_status(
     store: &Client,
     status: &ClusterStatus,
 ) -> Result<NetworkStatus, Failure> {
@@ -159,7 +163,7 @@ pub(crate) async fn store_network(
 
 /// Returns the links between the validators. A broken configuration yields no links;
 /// [`validator_statuses`] reports the error.
-pub(crate) async fn chain_network(context: &Context) -> NetworkStatus {
+pub(crate) async fn chain_network_status(context: &Context) -> NetworkStatus {
     let Ok(chain) = context.chain() else {
         return NetworkStatus::default();
     };
@@ -168,7 +172,7 @@ pub(crate) async fn chain_network(context: &Context) -> NetworkStatus {
 
 /// Returns the reason why allowing deletion could lose blocks of a chain that is archived in this
 /// store, or `None` if deletion is safe.
-pub(crate) async fn archive_at_risk(
+pub(crate) async fn deletion_risk_to_archive(
     store: &Client,
     statuses: &[(Address, Result<StatusView, ChainError>)],
 ) -> Result<Option<String>, Failure> {

@@ -1,4 +1,4 @@
-//! Commands for identities and access: `node token`, `node revoke`, `user` and `dashboard`.
+//! Commands for identities and access: `node token`, `node revoke`, `run_user_command` and `dashboard`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -135,7 +135,10 @@ pub(crate) struct NewToken {
     token: String,
 }
 
-pub(crate) async fn token(context: &Context, command: TokenCommand) -> Result<(), Failure> {
+pub(crate) async fn run_token_command(
+    context: &Context,
+    command: TokenCommand,
+) -> Result<(), Failure> {
     match command {
         TokenCommand::Create {
             role,
@@ -143,7 +146,7 @@ pub(crate) async fn token(context: &Context, command: TokenCommand) -> Result<()
             scopes,
             ttl,
             wait_for_layout,
-        } => create(context, role.into(), name, scopes, ttl, wait_for_layout).await,
+        } => create_join_token(context, role.into(), name, scopes, ttl, wait_for_layout).await,
         TokenCommand::Ls => {
             let store = context.connect().await?;
             let tokens = store.tokens().await?;
@@ -152,7 +155,7 @@ pub(crate) async fn token(context: &Context, command: TokenCommand) -> Result<()
             context.format.print(&tokens, |all| {
                 table(
                     &["id", "role", "name", "scopes", "expires", "by", "used"],
-                    all.iter().map(row),
+                    all.iter().map(token_row),
                 )
             })
         }
@@ -178,7 +181,7 @@ pub(crate) async fn token(context: &Context, command: TokenCommand) -> Result<()
     }
 }
 
-async fn create(
+async fn create_join_token(
     context: &Context,
     role: Role,
     name: Option<NodeName>,
@@ -219,7 +222,7 @@ async fn create(
     context.format.print(&new, |new| new.token.clone())
 }
 
-fn row(token: &TokenRecord) -> Vec<String> {
+fn token_row(token: &TokenRecord) -> Vec<String> {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".into());
     vec![
         token.id.to_string(),
@@ -263,9 +266,12 @@ pub(crate) async fn revoke(
     Ok(())
 }
 
-pub(crate) async fn user(context: &Context, command: UserCommand) -> Result<(), Failure> {
+pub(crate) async fn run_user_command(
+    context: &Context,
+    command: UserCommand,
+) -> Result<(), Failure> {
     match command {
-        UserCommand::Init { join: token, dir } => join::user(&token, &dir).await,
+        UserCommand::Init { join: token, dir } => join::join_as_user(&token, &dir).await,
         UserCommand::Grants { setting } => grants::run(context, setting).await,
         UserCommand::Ls => {
             let store = context.connect().await?;
@@ -285,7 +291,7 @@ pub(crate) async fn user(context: &Context, command: UserCommand) -> Result<(), 
             let done = format!("scopes of {name}: {}", describe_scopes(&scopes));
             store.set_scopes(User { name, scopes }).await?;
             store.close().await;
-            context.confirm(done);
+            context.print_notice(done);
             Ok(())
         }
     }

@@ -39,7 +39,7 @@ async fn call_if_supported<T: Default>(
 }
 
 /// Fetches the cluster's status, and the additional reports that its feature level supports.
-pub(super) async fn survey(store: &Client) -> Result<Survey, Failure> {
+pub(super) async fn fetch_cluster_survey(store: &Client) -> Result<Survey, Failure> {
     let status = store.status().await?;
     let level = status.feature_level;
     let (gateways, network, upkeep, is_access_held, work) = tokio::try_join!(
@@ -82,7 +82,7 @@ fn severity(finding: &Finding) -> &'static str {
     }
 }
 
-pub(super) fn describe_trees(trees: &[Tree]) -> String {
+pub(super) fn describe_finding_trees(trees: &[Tree]) -> String {
     let describe = |tree: &Tree| {
         let mut lines = Vec::new();
         for one in tree.all() {

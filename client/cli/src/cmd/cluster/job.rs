@@ -7,11 +7,11 @@ use wmall_client::Client;
 use wmall_insight::progress::JobProgress;
 use wmall_proto::job::{JobChange, JobKind, JobState, JobView, Operation};
 
-use super::insight::survey;
+use super::insight::fetch_cluster_survey;
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::{bytes, printable, table, time};
+use crate::output::{format_bytes, printable, table, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
@@ -61,7 +61,7 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
 
     let job = match command {
         JobCommand::Ls => {
-            let survey = survey(&store).await?;
+            let survey = fetch_cluster_survey(&store).await?;
             let jobs = Vec::from_iter(
                 store
                     .jobs()
@@ -70,7 +70,7 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
                     .map(|view| JobProgress::of(view, &survey)),
             );
             store.close().await;
-            return context.format.print(&jobs, |jobs| list(jobs));
+            return context.format.print(&jobs, |jobs| job_table(jobs));
         }
         JobCommand::Show { number } => store.job(number).await?,
         JobCommand::Watch { number, wait } => wait_for_job(context, &store, number, wait).await?,
@@ -87,12 +87,16 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
 /// Returns a job's progress. If the leader responds, this includes the reason why a stalled job is
 /// not advancing.
 pub(crate) async fn job_progress(store: &Client, view: JobView) -> JobProgress {
-    JobProgress::of(view, &survey(store).await.unwrap_or_default())
+    JobProgress::of(view, &fetch_cluster_survey(store).await.unwrap_or_default())
 }
 
 async fn progress_and_state(store: &Client, view: JobView) -> String {
     let job = job_progress(store, view).await;
-    format!("{}; {}", progress(&job.view), printable(&job.state()))
+    format!(
+        "{}; {}",
+        describe_progress(&job.view),
+        printable(&job.state())
+    )
 }
 
 /// Waits up to `limit` for a job to finish. Fails on timeout, and if the job was cancelled, because its work
@@ -135,7 +139,7 @@ pub(crate) async fn wait_for_job(
     }
 }
 
-fn progress(view: &JobView) -> String {
+fn describe_progress(view: &JobView) -> String {
     let left = view.slots_left + view.leaving;
     let eta = view.eta_ms.map_or_else(String::new, |ms| {
         format!(", about {} left", format_duration_ms(ms))
@@ -159,7 +163,7 @@ fn format_duration_ms(ms: u64) -> String {
     humantime::format_duration(Duration::from_secs(ms.div_ceil(1000))).to_string()
 }
 
-fn list(jobs: &[JobProgress]) -> String {
+fn job_table(jobs: &[JobProgress]) -> String {
     let row = |job: &JobProgress| {
         let v = &job.view;
         let permille = v.permille();
@@ -190,8 +194,8 @@ pub(crate) fn describe(explained: &JobProgress) -> String {
         job.kind.as_str(),
         job.what,
         printable(&explained.state()),
-        progress(view),
-        bytes(job.bytes),
+        describe_progress(view),
+        format_bytes(job.bytes),
         time(job.created_ms),
     )
 }

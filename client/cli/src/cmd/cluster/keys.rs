@@ -81,7 +81,7 @@ pub(crate) struct NewKey {
     secret: String,
 }
 
-pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Failure> {
+pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> Result<(), Failure> {
     let store = context.connect().await?;
     match command {
         KeyCommand::Create(KeyArgs { user, scopes, ttl }) => {
@@ -99,7 +99,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Fa
                 },
                 show,
             )?;
-            context.confirm("the secret is not shown again");
+            context.print_notice("the secret is not shown again");
         }
         KeyCommand::Import {
             id,
@@ -116,7 +116,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Fa
                     ttl,
                 )
                 .await?;
-            context.confirm(format!("imported access key {id}"));
+            context.print_notice(format!("imported access key {id}"));
         }
         KeyCommand::Ls => {
             let mut imported = store.imported_keys().await?;
@@ -151,7 +151,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Fa
         }
         KeyCommand::Rm { id } => {
             store.remove_key(KeyId::of_name(&id)).await?;
-            context.confirm(format!("removed access key {id}"));
+            context.print_notice(format!("removed access key {id}"));
         }
     }
 

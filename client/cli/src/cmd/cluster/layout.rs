@@ -10,7 +10,7 @@ use wmall_proto::node_or_disk::NodeOrDisk;
 use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{bytes, table};
+use crate::output::{format_bytes, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LayoutCommand {
@@ -71,7 +71,7 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
 }
 
 /// Formats a current value, followed by the value that the node has requested if that awaits approval.
-fn with_requested(there: String, requested: Option<&impl std::fmt::Display>) -> String {
+fn with_pending_value(there: String, requested: Option<&impl std::fmt::Display>) -> String {
     requested.map_or_else(
         || there.clone(),
         |asked| format!("{there} (requested: {asked})"),
@@ -90,17 +90,17 @@ fn describe(view: &LayoutView) -> String {
     let disk = |d: &LayoutDisk| {
         vec![
             format!("{}/{}", d.node, d.name),
-            with_requested(
+            with_pending_value(
                 change(d.zone.to_string(), d.draft_zone.to_string()),
                 d.waiting_zone.as_ref(),
             ),
-            with_requested(
+            with_pending_value(
                 change(d.weight.to_string(), d.draft_weight.to_string()),
                 d.waiting_weight.as_ref(),
             ),
             change(d.slots.to_string(), d.draft_slots.to_string()),
-            bytes(d.bytes_in),
-            bytes(d.bytes_out),
+            format_bytes(d.bytes_in),
+            format_bytes(d.bytes_out),
             d.why_nothing.clone().unwrap_or_default(),
         ]
     };
@@ -116,7 +116,11 @@ fn describe(view: &LayoutView) -> String {
     let disks = table(&columns, view.disks.iter().map(disk));
 
     let zone = |(zone, incoming, outgoing): &(wmall_proto::ZoneName, u64, u64)| {
-        vec![zone.to_string(), bytes(*incoming), bytes(*outgoing)]
+        vec![
+            zone.to_string(),
+            format_bytes(*incoming),
+            format_bytes(*outgoing),
+        ]
     };
     let zones = table(
         &["zone", "incoming", "outgoing"],
@@ -129,14 +133,14 @@ fn describe(view: &LayoutView) -> String {
             format!(
                 "nothing is staged; {} slots move for rebalancing ({})",
                 view.slots,
-                bytes(view.bytes)
+                format_bytes(view.bytes)
             )
         }
         Some(version) => format!(
             "draft {version}: {} slots would move, about {}; apply it with `wmall layout apply --draft \
              {version}`",
             view.slots,
-            bytes(view.bytes)
+            format_bytes(view.bytes)
         ),
     };
     let stuck = match view.stuck {

@@ -7,14 +7,14 @@ use wmall_metadata_node::{InitError, RestoreError, SnapshotError, restore, verif
 use wmall_proto::{Incarnation, MetadataAddress, NodeName};
 use wmall_runtime::{OutFile, ScratchFolder};
 
-use super::health::{archive_at_risk, validator_statuses};
+use super::health::{deletion_risk_to_archive, validator_statuses};
 use super::recover::RecoverArgs;
 use super::restored::{RESTORE_WARNING, Restored};
 use crate::cmd::context::Context;
 use crate::cmd::nodes::node_config;
 use crate::cmd::render::describe_snapshot;
 use crate::exit::Failure;
-use crate::output::{bytes, table, time};
+use crate::output::{format_bytes, table, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MetaCommand {
@@ -143,7 +143,7 @@ pub(crate) enum MemberCommand {
 pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), Failure> {
     match command {
         MetaCommand::Snapshot(command) => snapshot(context, command).await,
-        MetaCommand::Member(command) => member(context, command).await,
+        MetaCommand::Member(command) => run_member_command(context, command).await,
         MetaCommand::Rebuild {
             file,
             backup,
@@ -173,22 +173,22 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
             let store = context.connect().await?;
             if !force && !archive_checked && store.status().await?.deletion_held {
                 let answers = validator_statuses(context).await?;
-                if let Some(harm) = archive_at_risk(&store, &answers).await? {
+                if let Some(harm) = deletion_risk_to_archive(&store, &answers).await? {
                     let hint = "keep the validators running and try again; if this client cannot reach them, \
                          check `wmall chain status` on their machines and add --archive-checked";
-                    return Err(Failure::refused(harm).hint(hint));
+                    return Err(Failure::refused_as_unsafe(harm).hint(hint));
                 }
             }
 
             store.allow_deletion(force).await?;
-            context.confirm("deletion is allowed; lifecycle rules, jobs and mirrors resume");
+            context.print_notice("deletion is allowed; lifecycle rules, jobs and mirrors resume");
             store.close().await;
             Ok(())
         }
     }
 }
 
-fn old_snapshot(file: &Path) -> Failure {
+fn old_snapshot_format_failure(file: &Path) -> Failure {
     Failure::old_format(file).hint(format!(
         "restore it with the old binary, {}",
         wmall_proto::release::MIGRATE_HINT
@@ -201,11 +201,11 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             file,
             local: true,
             from: None,
-        } => super::recover::save(context, &file).await,
+        } => super::recover::save_stopped_member_snapshot(context, &file).await,
         SnapshotCommand::Save { file, from, .. } => save(context, &file, from.as_ref()).await,
         SnapshotCommand::Verify { file } => {
             let failed = |e| match e {
-                SnapshotError::Format1 { .. } => old_snapshot(&file),
+                SnapshotError::Format1 { .. } => old_snapshot_format_failure(&file),
                 e => Failure::local(format!("{} is not a valid snapshot", file.display()), &e),
             };
             let summary = verify_snapshot(&file).map_err(failed)?;
@@ -222,11 +222,13 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             }
         }
         SnapshotCommand::Restore { file, life } => {
-            let config = node_config::metadata_node(context.role_config()?)?;
+            let config = node_config::load_metadata_node_config(context.node_config_path()?)?;
             let failed = |e: RestoreError| match &e {
-                RestoreError::Snapshot(SnapshotError::Format1 { .. }) => old_snapshot(&file),
+                RestoreError::Snapshot(SnapshotError::Format1 { .. }) => {
+                    old_snapshot_format_failure(&file)
+                }
                 RestoreError::Init(living @ InitError::Living { .. }) => {
-                    Failure::metadata_init(living)
+                    Failure::from_metadata_init_error(living)
                 }
                 _ => Failure::local(format!("cannot restore {}", file.display()), &e),
             };
@@ -256,7 +258,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                     vec![
                         s.member.clone(),
                         kind.into(),
-                        bytes(s.bytes),
+                        format_bytes(s.bytes),
                         time(s.written_ms),
                         s.name.clone(),
                     ]
@@ -369,7 +371,7 @@ async fn rebuild(
     })
 }
 
-async fn member(context: &Context, command: MemberCommand) -> Result<(), Failure> {
+async fn run_member_command(context: &Context, command: MemberCommand) -> Result<(), Failure> {
     let store = context.connect().await?;
     match command {
         MemberCommand::Ls => {
@@ -398,7 +400,7 @@ async fn member(context: &Context, command: MemberCommand) -> Result<(), Failure
             store
                 .add_member(id, member.name.clone(), member.address)
                 .await?;
-            context.confirm(format!("added {} as member {id}", member.name));
+            context.print_notice(format!("added {} as member {id}", member.name));
         }
         MemberCommand::SetAddress { member } => {
             let name = member.name.clone();

@@ -54,24 +54,24 @@ fn node_not_found(name: &NodeName) -> RpcError {
          A client or a mirror may stop at any time")
 }
 
-fn is_in_map(store: &Client, name: &NodeName) -> bool {
+fn is_in_cluster_map(store: &Client, name: &NodeName) -> bool {
     let map = store.topology();
     map.nodes.contains_key(name) || map.members.iter().any(|member| member.name == *name)
 }
 
-pub(crate) async fn set(
+pub(crate) async fn change_node_settings(
     context: &Context,
     name: NodeName,
     settings: Vec<(String, String)>,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
-    if !is_in_map(&store, &name) {
+    if !is_in_cluster_map(&store, &name) {
         // The node may have just joined. Errors are ignored, because changing a validator's settings must
         // work without a metadata leader.
         let _ = tokio::time::timeout(MAP_REFRESH_TIMEOUT, store.current_topology()).await;
     }
 
-    let validators = if is_in_map(&store, &name) {
+    let validators = if is_in_cluster_map(&store, &name) {
         None
     } else {
         Some(Validators::query(context, &name).await?)
@@ -99,7 +99,7 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     store.current_topology().await?;
     let gateways = store.traffic().await?;
     let is_store_process = |name: &NodeName| {
-        is_in_map(&store, name) || gateways.iter().any(|gateway| gateway.name == *name)
+        is_in_cluster_map(&store, name) || gateways.iter().any(|gateway| gateway.name == *name)
     };
     let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(is_store_process);
 
@@ -125,8 +125,9 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     })?;
 
     let hint = "wait until repairs have finished (`wmall status`), or stop fewer nodes at a time";
-    view.harm()
-        .map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
+    view.harm().map_or(Ok(()), |harm| {
+        Err(Failure::refused_as_unsafe(harm).hint(hint))
+    })
 }
 
 /// Fails if the chain would lose its quorum without the named validators.
@@ -142,12 +143,13 @@ async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(
 
     let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
     if let Some(harm) = validators.client.links().await.harm_of_stop(&names) {
-        return Err(Failure::refused(harm).hint(
+        return Err(Failure::refused_as_unsafe(harm).hint(
             "repair these links first; a validator that has just started needs a few seconds",
         ));
     }
 
     let hint = "wait until the other validators are active (`wmall chain status`), or stop fewer at a time";
-    harm_of_stop(&validators.statuses, &names)
-        .map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
+    harm_of_stop(&validators.statuses, &names).map_or(Ok(()), |harm| {
+        Err(Failure::refused_as_unsafe(harm).hint(hint))
+    })
 }

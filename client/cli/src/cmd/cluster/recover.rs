@@ -27,8 +27,14 @@ pub(crate) struct RecoverArgs {
 }
 
 /// Saves a snapshot of a stopped member's state, with its whole log applied.
-pub(crate) async fn save(context: &Context, file: &Path) -> Result<(), Failure> {
-    let survivor = Survivor::open(&node_config::metadata_node(context.role_config()?)?).await?;
+pub(crate) async fn save_stopped_member_snapshot(
+    context: &Context,
+    file: &Path,
+) -> Result<(), Failure> {
+    let survivor = Survivor::open(&node_config::load_metadata_node_config(
+        context.node_config_path()?,
+    )?)
+    .await?;
     if !context.quiet && survivor.standing().past_applied > 0 {
         eprintln!("{}", describe_unapplied(survivor.standing()));
     }
@@ -43,8 +49,8 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
             .hint("to recover from a snapshot file instead, use `wmall meta snapshot restore`"));
     }
 
-    let path = context.role_config()?;
-    let survivor = Survivor::open(&node_config::metadata_node(path)?).await?;
+    let path = context.node_config_path()?;
+    let survivor = Survivor::open(&node_config::load_metadata_node_config(path)?).await?;
     survivor.may_recover()?;
 
     let what = describe_losses(survivor.standing());

@@ -13,7 +13,7 @@ use wmall_proto::sharing::Document;
 use wmall_proto::versions::Versioning;
 
 use crate::cmd::context::Context;
-use crate::cmd::render::{describe_effect, show_versioning};
+use crate::cmd::render::{describe_lifecycle_effect, format_versioning};
 use crate::exit::Failure;
 use crate::output::{table, time};
 
@@ -86,7 +86,7 @@ impl RestoreReview<'_> {
         Ok(())
     }
 
-    async fn add_access(&mut self, bucket: &Bucket) -> Result<(), Failure> {
+    async fn add_bucket_access_settings(&mut self, bucket: &Bucket) -> Result<(), Failure> {
         let name = &bucket.name;
         let is_public =
             self.feature_level >= GATEWAYS && self.store.is_public(name.clone()).await?;
@@ -136,11 +136,11 @@ impl RestoreReview<'_> {
         Ok(())
     }
 
-    async fn add_removals(&mut self, bucket: &Bucket) -> Result<(), Failure> {
+    async fn add_bucket_deletion_settings(&mut self, bucket: &Bucket) -> Result<(), Failure> {
         let name = &bucket.name;
         let versioning = self.store.versioning(name.clone()).await?;
         if versioning != Versioning::Off {
-            self.add("versioning", name, show_versioning(versioning));
+            self.add("versioning", name, format_versioning(versioning));
         }
         if matches!(versioning, Versioning::Locking(_)) {
             self.add(
@@ -182,7 +182,7 @@ impl RestoreReview<'_> {
                 self.add(
                     "rule",
                     name,
-                    format!("{}: {}", rule.id, describe_effect(&rule, plan)),
+                    format!("{}: {}", rule.id, describe_lifecycle_effect(&rule, plan)),
                 );
             }
         }
@@ -233,8 +233,8 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
     };
     review.add_principals().await?;
     for bucket in store.buckets().await? {
-        review.add_access(&bucket).await?;
-        review.add_removals(&bucket).await?;
+        review.add_bucket_access_settings(&bucket).await?;
+        review.add_bucket_deletion_settings(&bucket).await?;
     }
     review.add_background_work().await?;
 
@@ -248,14 +248,16 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
     })?;
 
     if dry_run {
-        context.confirm(
+        context.print_notice(
             "correct these with `wmall node revoke`, `user set`, `key rm`, `bucket set`, `bucket rights`, \
              `bucket lifecycle` and `job cancel`; copy newer objects back with `wmall mirror COPY BUCKET --if-newer keep`, \
              and from the directories that `sync` downloads to",
         );
     } else if level >= GUARDED_RESTORES {
         store.allow_access().await?;
-        context.confirm("the gateways now accept these access keys, and serve the public buckets");
+        context.print_notice(
+            "the gateways now accept these access keys, and serve the public buckets",
+        );
     }
 
     store.close().await;

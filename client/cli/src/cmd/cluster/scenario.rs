@@ -3,7 +3,7 @@
 use clap::Args;
 use wmall_client::Client;
 use wmall_insight::plan::PlanOutcome;
-use wmall_insight::scenario::{BucketMove, Growth, Hardware, Horizon, Scenario};
+use wmall_insight::scenario::{BucketMove, Growth, Horizon, NewHardware, Scenario};
 use wmall_proto::capacity::{CapacityPlan, NewNodes};
 use wmall_proto::insight::InsightQuery;
 use wmall_proto::{ErrorCode, NodeName, RpcError, ZoneName};
@@ -16,10 +16,10 @@ use crate::exit::Failure;
 pub(crate) struct ScenarioArgs {
     /// Data nodes to add, such as 2x16T@hall-a for two nodes of 16 TiB each in zone hall-a. Repeatable.
     #[arg(long, value_name = "NxBYTES@ZONE")]
-    add: Vec<Hardware<ZoneName>>,
+    add: Vec<NewHardware<ZoneName>>,
     /// Disks to add to a data node, such as 2x8T@data-1. Repeatable.
     #[arg(long, value_name = "NxBYTES@NODE")]
-    add_disks: Vec<Hardware<NodeName>>,
+    add_disks: Vec<NewHardware<NodeName>>,
     /// A data node, or a disk as NODE/DISK, to drain and remove. Repeatable.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     remove: Vec<String>,
@@ -43,7 +43,7 @@ pub(crate) struct ScenarioArgs {
     node_size: Option<u64>,
 }
 
-pub(super) fn needs_upgrade() -> RpcError {
+pub(super) fn needs_upgrade_error() -> RpcError {
     RpcError::new(
         ErrorCode::OtherRelease,
         "the metadata nodes run a release that cannot answer this",
@@ -91,7 +91,7 @@ impl ScenarioArgs {
 
         // The metadata nodes run an older release, which can only plan to add and remove nodes.
         let whole = store
-            .plan_capacity(as_node_plan(scenario).ok_or_else(needs_upgrade)?)
+            .plan_capacity(as_node_plan(scenario).ok_or_else(needs_upgrade_error)?)
             .await?;
         Ok(PlanOutcome {
             whole,

@@ -12,12 +12,12 @@ use wmall_proto::status::ClusterStatus;
 use wmall_runtime::live::BY_HAND;
 
 use super::health::{all_findings, validator_statuses};
-use super::insight::{describe_tables, describe_trees, survey};
+use super::insight::{describe_finding_trees, describe_tables, fetch_cluster_survey};
 use crate::cmd::context::Context;
 use crate::cmd::render::node_table;
 use crate::exit::Failure;
 use crate::format::Format;
-use crate::output::{bytes, printable, table};
+use crate::output::{format_bytes, printable, table};
 
 /// The state of the cluster.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -44,7 +44,7 @@ pub(crate) struct ShownStatus {
 
 pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
     let store = context.connect().await?;
-    let (survey, gateways) = tokio::join!(survey(&store), store.traffic());
+    let (survey, gateways) = tokio::join!(fetch_cluster_survey(&store), store.traffic());
     let survey = survey?;
 
     // Only table output shows changed settings and validator statuses. Skip fetching them for other
@@ -73,12 +73,12 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
         status: survey.status,
     };
     context.format.print(&shown, |shown| {
-        let halt =
-            chain_halt(&validators).map_or(String::new(), |halt| format!("{halt}\nThe store: "));
+        let halt = chain_halt_reason(&validators)
+            .map_or(String::new(), |halt| format!("{halt}\nThe store: "));
         let gateways = shown
             .gateways
             .iter()
-            .map(|gateway| gateway.cells(bytes).to_vec());
+            .map(|gateway| gateway.cells(format_bytes).to_vec());
         let tables = describe_tables([
             Table::new(&GatewayTraffic::COLUMNS.join("|"), gateways),
             tables::mirrors(&shown.mirrors),
@@ -87,7 +87,7 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
         format!(
             "{halt}{}{}\n\n{}{tables}{changed}",
             shown.status.summary,
-            describe_trouble(shown, &trees),
+            describe_problems_and_recovery(shown, &trees),
             describe(shown)
         )
     })
@@ -96,7 +96,7 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
 type ValidatorStatuses = [(Address, Result<StatusView, ChainError>)];
 
 /// Returns the reason why the configured chain is halted, or `None` if no halt is detected.
-fn chain_halt(statuses: &ValidatorStatuses) -> Option<String> {
+fn chain_halt_reason(statuses: &ValidatorStatuses) -> Option<String> {
     if !statuses.is_empty() && statuses.iter().all(|(_, status)| status.is_err()) {
         return Some("The chain may be halted: no validator responds".into());
     }
@@ -119,13 +119,13 @@ fn validator_table(statuses: &ValidatorStatuses) -> Table {
     Table::new("validator|state|final height|not archived", rows)
 }
 
-fn describe_trouble(shown: &ShownStatus, trees: &[Tree]) -> String {
+fn describe_problems_and_recovery(shown: &ShownStatus, trees: &[Tree]) -> String {
     let mut text = String::new();
     if shown.recovery != Recovery::Complete {
         text += &format!("\n{}", shown.recovery.describe());
     }
     if !trees.is_empty() {
-        text += &format!("\n\n{}", describe_trees(trees));
+        text += &format!("\n\n{}", describe_finding_trees(trees));
     }
     text + &describe_tables([
         tables::endangered(&shown.endangered),
@@ -174,7 +174,7 @@ fn describe(
     }: &ShownStatus,
 ) -> String {
     let traffic = activity.last().map_or(String::new(), |now| {
-let [read, written, repaired, scrubbed] = [now.read, now.written, now.repaired, now.scrubbed].map(bytes);
+let [read, written, repaired, scrubbed] = [now.read, now.written, now.repaired, now.scrubbed].map(format_bytes);
 format!("traffic   {read}/s read, {written}/s written, {repaired}/s repaired, {scrubbed}/s scrubbed\n")
 });
 
@@ -208,8 +208,8 @@ format!("traffic   {read}/s read, {written}/s written, {repaired}/s repaired, {s
         c.lost,
         status.files,
         status.objects,
-        bytes(status.chunk_bytes),
-        bytes(status.redundant_bytes),
+        format_bytes(status.chunk_bytes),
+        format_bytes(status.redundant_bytes),
         status.tickets,
         status.repair.moving,
         status.repair.waiting,
@@ -221,7 +221,7 @@ format!("traffic   {read}/s read, {written}/s written, {repaired}/s repaired, {s
             .map_or_else(String::new, |why| format!("; halted: {why}")),
         status.trash,
         status.condemned_chunks,
-        bytes(status.condemned_bytes),
+        format_bytes(status.condemned_bytes),
         if status.deletion_held {
             "; deletion is suspended"
         } else {

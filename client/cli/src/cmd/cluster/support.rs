@@ -10,7 +10,7 @@ use wmall_proto::Address;
 use wmall_proto::health::health;
 use wmall_runtime::OutFile;
 
-use super::events::latest;
+use super::events::fetch_latest_events;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::line;
@@ -92,7 +92,7 @@ impl Bundle {
 }
 
 /// Writes the bundle. Parts that cannot be collected are listed in `about.json` and do not fail the command.
-pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure> {
+pub(crate) async fn write_support_bundle(context: &Context, path: &Path) -> Result<(), Failure> {
     // Do not require a connection: a bundle is needed most when the cluster does not respond.
     let store = context.open().await?;
     let mut bundle = Bundle {
@@ -102,7 +102,7 @@ pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
 
     let (status, events, jobs, layout) = tokio::join!(
         store.status(),
-        latest(&store, MAX_EVENTS),
+        fetch_latest_events(&store, MAX_EVENTS),
         store.jobs(),
         store.layout()
     );

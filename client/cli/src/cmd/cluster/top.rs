@@ -13,11 +13,11 @@ use wmall_proto::status::{ClusterStatus, NodeState, NodeStatus};
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{bytes, printable, table};
+use crate::output::{format_bytes, printable, table};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_FINDINGS: usize = 8;
-const GAUGE_COLUMNS: usize = 40;
+const GAUGE_WIDTH_CHARS: usize = 40;
 
 /// Switches to the alternate screen and hides the cursor.
 const ENTER_SCREEN: &str = "\x1b[?1049h\x1b[?25l";
@@ -67,7 +67,7 @@ async fn refresh(terminal: &Term, store: &Client, mut status: ClusterStatus) -> 
     let mut received = Instant::now();
     let mut failure = None;
     loop {
-        draw(terminal, &screen(&status, failure.take()))?;
+        draw(terminal, &render_screen_lines(&status, failure.take()))?;
         tokio::time::sleep(REFRESH_INTERVAL).await;
 
         match store.status().await {
@@ -96,7 +96,7 @@ fn draw(terminal: &Term, lines: &[String]) -> io::Result<()> {
     ))
 }
 
-fn screen(status: &ClusterStatus, failure: Option<String>) -> Vec<String> {
+fn render_screen_lines(status: &ClusterStatus, failure: Option<String>) -> Vec<String> {
     let notice = match failure {
         Some(failure) => style(printable(&failure)).red().to_string(),
         None => style("press q to quit").dim().to_string(),
@@ -118,7 +118,7 @@ fn ratio_gauge(capacity: &CapacityReport) -> Vec<String> {
         _ => Style::new().red(),
     };
     let ratio = capacity.ratio_ppm as f64 / 1e6;
-    let filled = "█".repeat((ratio.min(1.0) * GAUGE_COLUMNS as f64) as usize);
+    let filled = "█".repeat((ratio.min(1.0) * GAUGE_WIDTH_CHARS as f64) as usize);
     let bar = color.apply_to(format!("{filled:░<GAUGE_COLUMNS$}"));
 
     vec![
@@ -186,8 +186,8 @@ fn node_table(nodes: &[NodeStatus]) -> Vec<String> {
 fn node_row(node: &NodeStatus) -> Vec<String> {
     let used = format!(
         "{} of {}",
-        bytes(node.sum(|d| d.segment_bytes)),
-        bytes(node.sum(|d| d.capacity_bytes))
+        format_bytes(node.sum(|d| d.segment_bytes)),
+        format_bytes(node.sum(|d| d.capacity_bytes))
     );
     let missing = node.sum(|d| d.tickets).to_string();
     vec![

@@ -12,7 +12,7 @@ use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DiskStatus;
 use wmall_proto::{NodeName, RpcError};
 
-pub(crate) use self::placement_groups::{Group, PgCommand, pg};
+pub(crate) use self::placement_groups::{Group, PgCommand, run_placement_group_command};
 use super::drain::{self, DrainArgs};
 use super::identity::{self, RoleName, TokenCommand};
 use super::process;
@@ -162,10 +162,13 @@ pub(crate) struct Would {
     would: String,
 }
 
-pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), Failure> {
+pub(crate) async fn run_node_command(
+    context: &Context,
+    command: NodeCommand,
+) -> Result<(), Failure> {
     match command {
         NodeCommand::Rewards(command) => storage::run(context, &context.chain()?, command).await,
-        NodeCommand::Token(command) => identity::token(context, command).await,
+        NodeCommand::Token(command) => identity::run_token_command(context, command).await,
         NodeCommand::Drain { name, args } => {
             drain::drain(context, NodeOrDisk::node(name), args).await
         }
@@ -187,7 +190,7 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
                     humantime::format_duration(time)
                 ),
             };
-            operate(
+            confirm_and_run_operation(
                 context,
                 Operation::Maintenance {
                     node: name,
@@ -198,7 +201,9 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
             )
             .await
         }
-        NodeCommand::Set { name, settings } => process::set(context, name, settings).await,
+        NodeCommand::Set { name, settings } => {
+            process::change_node_settings(context, name, settings).await
+        }
         NodeCommand::Revoke { name, role } => {
             identity::revoke(context, name, role.map(Into::into)).await
         }
@@ -231,7 +236,7 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
 
 /// Runs an operation that has no result to print. If `what` is given, honours `--dry-run` and asks for
 /// confirmation with that description.
-async fn operate(
+async fn confirm_and_run_operation(
     context: &Context,
     operation: Operation,
     what: Option<(Consent, String)>,
@@ -259,7 +264,10 @@ async fn operate(
     Ok(())
 }
 
-pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), Failure> {
+pub(crate) async fn run_disk_command(
+    context: &Context,
+    command: DiskCommand,
+) -> Result<(), Failure> {
     match command {
         DiskCommand::Ls => context
             .format
@@ -296,13 +304,15 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
         DiskCommand::Drain { disk, args } => drain::drain(context, disk, args).await,
         DiskCommand::Undrain { disk } => drain::undrain(context, disk).await,
         DiskCommand::Replace { old, with, args } => drain::replace(context, old, with, args).await,
-        DiskCommand::Release { disk } => operate(context, Operation::Release(disk), None).await,
+        DiskCommand::Release { disk } => {
+            confirm_and_run_operation(context, Operation::Release(disk), None).await
+        }
         DiskCommand::Rm { disk, consent } => {
             let what = format!(
                 "{disk} is empty and would be removed from the cluster map; it could return only as a \
                      new disk"
             );
-            operate(context, Operation::Forget(disk), Some((consent, what))).await
+            confirm_and_run_operation(context, Operation::Forget(disk), Some((consent, what))).await
         }
     }
 }

@@ -44,8 +44,9 @@ pub(crate) async fn run(context: &Context, command: UpgradeCommand) -> Result<()
     outcome
 }
 
-const VALIDATOR: &str = "validator";
-const VALIDATORS_READY: &str = "every validator responds and supports the feature level";
+const VALIDATOR_ROLE_NAME: &str = "validator";
+const VALIDATORS_READY_CHECK_LABEL: &str =
+    "every validator responds and supports the feature level";
 
 /// A node or validator, and the release that it runs.
 #[derive(Serialize, JsonSchema)]
@@ -66,7 +67,7 @@ pub(crate) struct Releases {
 }
 
 /// Queries the release of each validator in the client configuration.
-async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
+async fn fetch_validator_releases(context: &Context) -> Result<Vec<Process>, Failure> {
     let Some(chain) = context.client_config()?.chain else {
         return Ok(Vec::new());
     };
@@ -93,7 +94,7 @@ async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
         });
         Process {
             name,
-            role: VALIDATOR,
+            role: VALIDATOR_ROLE_NAME,
             release,
         }
     };
@@ -102,7 +103,7 @@ async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
 
 /// Returns a warning if the store holds a chain's archive but no chain is configured, so that the
 /// validators cannot be checked.
-async fn unchecked_validators(
+async fn unchecked_validators_warning(
     context: &Context,
     store: &Client,
 ) -> Result<Option<String>, Failure> {
@@ -153,13 +154,13 @@ impl Releases {
     }
 
     /// Returns the names of the validators that do not report support for feature level `level`.
-    fn validators_without(&self, level: u32) -> Vec<String> {
+    fn validators_lacking_level(&self, level: u32) -> Vec<String> {
         let lacks = |process: &&Process| {
             let knows = process
                 .release
                 .as_ref()
                 .is_some_and(|release| release.newest_level >= level);
-            process.role == VALIDATOR && !knows
+            process.role == VALIDATOR_ROLE_NAME && !knows
         };
         self.processes
             .iter()
@@ -187,10 +188,10 @@ impl Releases {
         let level = self.feature_level;
         let next = match self.known_by_all {
             None => "a process has not reported its release yet".into(),
-            Some(known) if known > level && !self.validators_without(known).is_empty() => {
+            Some(known) if known > level && !self.validators_lacking_level(known).is_empty() => {
                 format!(
                     "level {known} needs an upgrade of {}",
-                    self.validators_without(known).join(", ")
+                    self.validators_lacking_level(known).join(", ")
                 )
             }
             Some(known) if known > level => {
@@ -211,8 +212,11 @@ impl Releases {
 }
 
 async fn status(context: &Context, store: &Client) -> Result<(), Failure> {
-    let releases = Releases::of(&store.status().await?, validators(context).await?);
-    unchecked_validators(context, store)
+    let releases = Releases::of(
+        &store.status().await?,
+        fetch_validator_releases(context).await?,
+    );
+    unchecked_validators_warning(context, store)
         .await?
         .iter()
         .for_each(|why| eprintln!("warning: {why}"));
@@ -232,11 +236,11 @@ pub(crate) struct PreflightCheck {
 
 async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
     let status = store.status().await?;
-    let mut checks = evaluate(&status, validators(context).await?);
-    if let Some(why) = unchecked_validators(context, store).await? {
-        checks.retain(|check| check.what != VALIDATORS_READY);
+    let mut checks = evaluate_preflight_checks(&status, fetch_validator_releases(context).await?);
+    if let Some(why) = unchecked_validators_warning(context, store).await? {
+        checks.retain(|check| check.what != VALIDATORS_READY_CHECK_LABEL);
         checks.push(PreflightCheck {
-            what: VALIDATORS_READY,
+            what: VALIDATORS_READY_CHECK_LABEL,
             problem: Some(why),
             is_needed: false,
         });
@@ -281,7 +285,7 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
 
     match checks.iter().filter(|check| check.is_needed && check.problem.is_some()).count() {
         0 => Ok(()),
-        count => Err(Failure::refused(format!(
+        count => Err(Failure::refused_as_unsafe(format!(
             "the cluster is not ready for an upgrade: {count} of {} conditions failed",
             checks.len()
         ))
@@ -290,7 +294,10 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
 }
 
 /// Evaluates the preconditions that can be decided from the cluster status and the validators' releases.
-fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<PreflightCheck> {
+fn evaluate_preflight_checks(
+    status: &ClusterStatus,
+    validators: Vec<Process>,
+) -> Vec<PreflightCheck> {
     let join_names = |names: Vec<String>| (!names.is_empty()).then(|| names.join(", "));
     let silent = status
         .members
@@ -321,7 +328,7 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<PreflightCh
         .any(|backup| backup.age_ms <= backup.every_ms && backup.failed.is_none());
 
     let releases = Releases::of(status, validators);
-    let lagging = releases.validators_without(status.feature_level);
+    let lagging = releases.validators_lacking_level(status.feature_level);
     let unfinished = releases
         .known_by_all
         .is_some_and(|known| known > status.feature_level);
@@ -344,7 +351,7 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<PreflightCh
             "every data node responds",
             join_names(down.map(|n| n.name.to_string()).collect()),
         ),
-        check(VALIDATORS_READY, join_names(lagging)),
+        check(VALIDATORS_READY_CHECK_LABEL, join_names(lagging)),
         check(
             "every chunk has all its pieces",
             (incomplete > 0).then(|| format!("{incomplete} chunks are missing pieces")),
@@ -373,7 +380,10 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<PreflightCh
 }
 
 async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result<(), Failure> {
-    let releases = Releases::of(&store.status().await?, validators(context).await?);
+    let releases = Releases::of(
+        &store.status().await?,
+        fetch_validator_releases(context).await?,
+    );
     let present = releases.feature_level;
     let level = match releases.known_by_all {
         Some(level) if level > present => level,
@@ -390,16 +400,16 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
 
     // The metadata nodes check their own releases and those of the data nodes. They do not track validators,
     // so check those here.
-    let old = releases.validators_without(level);
+    let old = releases.validators_lacking_level(level);
     if !old.is_empty() {
         let reason = format!(
             "these validators do not report support for feature level {level}: {}",
             old.join(", ")
         );
-        return Err(Failure::refused(reason)
+        return Err(Failure::refused_as_unsafe(reason)
             .hint("upgrade or start them first; see `wmall upgrade status`"));
     }
-    unchecked_validators(context, store)
+    unchecked_validators_warning(context, store)
         .await?
         .iter()
         .for_each(|why| eprintln!("warning: {why}"));
@@ -407,7 +417,7 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
     let unseen = match releases
         .processes
         .iter()
-        .any(|process| process.role == VALIDATOR)
+        .any(|process| process.role == VALIDATOR_ROLE_NAME)
     {
         true => "Clients",
         false => "Clients, and validators of any chain that is not in this configuration,",
@@ -422,7 +432,7 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
         store.operate(operation).await?;
         line(&format!("the cluster is at feature level {level}"))?;
     } else {
-        context.confirm(format!("dry run: {what}"));
+        context.print_notice(format!("dry run: {what}"));
     }
     Ok(())
 }
@@ -464,7 +474,7 @@ mod tests {
         let processes = vec![
             process(Some(2)),
             Process {
-                role: VALIDATOR,
+                role: VALIDATOR_ROLE_NAME,
                 ..process(Some(1))
             },
         ];

@@ -6,9 +6,9 @@ use wmall_proto::Address;
 
 use super::proposals::{self, MotionArgs};
 use super::units::{format_wmall, parse_wmall};
-use crate::cmd::chain::draft::check_replaceable;
+use crate::cmd::chain::draft::check_safe_to_overwrite;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::MerchantOf;
+use crate::cmd::loyalty::merchant::MerchantArg;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Choice {
@@ -34,7 +34,7 @@ pub(crate) enum GovCommand {
     #[command(after_help = "wmall gov power shop.key")]
     Power {
         /// Address or key file of the member, or the symbol of its points.
-        member: MerchantOf,
+        member: MerchantArg,
     },
     /// With a node's key, state that the node runs for a member.
     #[command(
@@ -80,7 +80,7 @@ pub(crate) enum GovCommand {
     Elect {
         /// Address of each candidate, or the symbol of its points.
         #[arg(required = true)]
-        candidates: Vec<MerchantOf>,
+        candidates: Vec<MerchantArg>,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -128,7 +128,7 @@ pub(crate) enum GovCommand {
     #[command(after_help = "wmall gov group TEA Teahouses --out decision.bin")]
     Group {
         /// Address of the member, or the symbol of its points.
-        member: MerchantOf,
+        member: MerchantArg,
         /// Name of the group. Omit it to take the member out of its group.
         group: Option<String>,
         #[command(flatten)]
@@ -150,7 +150,7 @@ pub(crate) enum GovCommand {
     },
 }
 
-fn describe(association: &Association) -> String {
+fn describe_association(association: &Association) -> String {
     let since = association.since_ms.map_or("the council".into(), |ms| {
         format!("the association, since {}", time(ms))
     });
@@ -210,7 +210,7 @@ fn describe(association: &Association) -> String {
 
     format!(
         "{}\n{}",
-        fields(
+        format_fields(
             [
                 ("decides", since),
                 ("weight", association.total_weight.to_string())
@@ -225,14 +225,18 @@ fn describe(association: &Association) -> String {
     )
 }
 
-fn read_node(file: &Path) -> Outcome<Node> {
+fn read_node_statement(file: &Path) -> Outcome<Node> {
     decode(&read(file)?).map_err(|_| {
         Failure::usage(format!("{} is not a node's statement", file.display()))
             .hint("create it with `wmall gov ready`")
     })
 }
 
-async fn power(context: &Context, chain: &ChainClient, member: &MerchantOf) -> Outcome {
+async fn show_voting_power(
+    context: &Context,
+    chain: &ChainClient,
+    member: &MerchantArg,
+) -> Outcome {
     context.format.print(
         &chain.voting_power(&member.account(chain).await?).await?,
         |power| {
@@ -250,29 +254,34 @@ async fn power(context: &Context, chain: &ChainClient, member: &MerchantOf) -> O
                 ("weight", power.weight.to_string()),
                 ("locked", format!("{} WMALL", format_wmall(lock.locked))),
             ];
-            fields(head.into_iter().chain(more.into_iter().flatten()))
+            format_fields(head.into_iter().chain(more.into_iter().flatten()))
         },
     )
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovCommand) -> Outcome {
     let (act, args) = match command {
-        GovCommand::Show => return context.format.print(&chain.association().await?, describe),
-        GovCommand::Power { member } => return power(context, chain, &member).await,
+        GovCommand::Show => {
+            return context
+                .format
+                .print(&chain.association().await?, describe_association);
+        }
+        GovCommand::Power { member } => return show_voting_power(context, chain, &member).await,
         GovCommand::Proposals { id: None } => return proposals::list(context, chain).await,
         GovCommand::Proposals { id: Some(id) } => return proposals::show(context, chain, id).await,
         GovCommand::Cancel { proposal, out } => {
-            return propose(context, chain, Act::Cancel { proposal }.body(), &out).await;
+            return draft_and_save_decision(context, chain, Act::Cancel { proposal }.body(), &out)
+                .await;
         }
         GovCommand::HandOver { out } => {
-            return propose(context, chain, Act::HandOver.body(), &out).await;
+            return draft_and_save_decision(context, chain, Act::HandOver.body(), &out).await;
         }
         GovCommand::Group { member, group, out } => {
             let act = Act::SetGroup {
                 member: member.account(chain).await?,
                 group: group.unwrap_or_default().trim().into(),
             };
-            return propose(context, chain, act.body(), &out).await;
+            return draft_and_save_decision(context, chain, act.body(), &out).await;
         }
         GovCommand::Ready {
             sign,
@@ -281,7 +290,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             out,
         } => {
             let key = load_key_file(&sign.key)?;
-            let member = member.checked(chain).await?;
+            let member = member.checked_account_id(chain).await?;
             if key.account() == member {
                 return Err(Failure::usage("this is the member's key, not a node's")
                     .hint("use the node's validator.key"));
@@ -293,18 +302,18 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
                 address.to_string(),
                 (key.public(), &key.signer()),
             );
-            check_replaceable::<Node>(&out)?;
-            replace(&out, &encode(&node))?;
+            check_safe_to_overwrite::<Node>(&out)?;
+            replace_file_atomically(&out, &encode(&node))?;
 
-            context.confirm(format!(
+            context.print_notice(format!(
                 "created {}; the member sends it with `gov stand` or `gov follow`",
                 out.display()
             ));
             return Ok(());
         }
         GovCommand::Lock { total, execute } => (Act::Lock { units: total }, execute),
-        GovCommand::Stand { file, execute } => (Act::Stand(read_node(&file)?), execute),
-        GovCommand::Follow { file, execute } => (Act::Follow(read_node(&file)?), execute),
+        GovCommand::Stand { file, execute } => (Act::Stand(read_node_statement(&file)?), execute),
+        GovCommand::Follow { file, execute } => (Act::Follow(read_node_statement(&file)?), execute),
         GovCommand::Retire { execute } => (Act::Retire, execute),
         GovCommand::Elect {
             candidates,
@@ -325,7 +334,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             execute,
         } => (
             Act::ProposePoll {
-                motion: motion.motion(chain).await?,
+                motion: motion.build_motion(chain).await?,
                 script,
                 options: option,
             },
@@ -344,7 +353,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
         ),
         GovCommand::Propose {
             motion, execute, ..
-        } => (Act::Propose(motion.motion(chain).await?), execute),
+        } => (Act::Propose(motion.build_motion(chain).await?), execute),
         GovCommand::Vote {
             proposal,
             choice,

@@ -69,7 +69,7 @@ pub(crate) enum GrowthCommand {
     #[command(after_help = "wmall growth fund community --amount 1000000 --key community.key")]
     Fund {
         /// `community` or `marketing`.
-        #[arg(value_parser = parse_choice::<Pool>)]
+        #[arg(value_parser = parse_enum_variant::<Pool>)]
         pool: Pool,
         /// How much.
         #[arg(long, value_name = "WMALL", value_parser = parse_wmall)]
@@ -89,7 +89,7 @@ pub(crate) enum GrowthCommand {
     #[command(after_help = "wmall growth reclaim community --key community.key")]
     Reclaim {
         /// `community` or `marketing`.
-        #[arg(value_parser = parse_choice::<Pool>)]
+        #[arg(value_parser = parse_enum_variant::<Pool>)]
         pool: Pool,
         #[command(flatten)]
         execute: ExecuteArgs,
@@ -105,7 +105,7 @@ pub(crate) struct Invitation {
 fn describe_overview(found: &GrowthOverview) -> String {
     let terms = match found.campaign {
         None => "no campaign has been voted\n".into(),
-        Some(campaign) => fields([
+        Some(campaign) => format_fields([
             (
                 "rate",
                 format!(
@@ -141,7 +141,7 @@ fn describe_overview(found: &GrowthOverview) -> String {
 }
 
 fn describe_contributor(found: &Contributor) -> String {
-    let head = fields([
+    let head = format_fields([
         (
             "invited by",
             found
@@ -159,7 +159,7 @@ fn describe_contributor(found: &Contributor) -> String {
         statement.lines.iter().map(|line| {
             vec![
                 printable(&statement.month),
-                name_of(line.heading),
+                variant_name(line.heading),
                 line.count.to_string(),
                 line.amount().to_string(),
             ]
@@ -187,7 +187,7 @@ pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
             );
         }
         GrowthCommand::Invite { account, mailbox } => {
-            let link = mailbox.required()?.invitation(&account_id_of(account)?);
+            let link = mailbox.require_url()?.invitation(&account_id_of(account)?);
             return context
                 .format
                 .print(&Invitation { link }, |found| found.link.clone());
@@ -207,7 +207,8 @@ pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
                 rate_bps: rate,
                 half_life_ms: half_life.as_millis() as u64,
             };
-            return propose(context, chain, Act::Start(campaign).body(), &out).await;
+            return draft_and_save_decision(context, chain, Act::Start(campaign).body(), &out)
+                .await;
         }
         GrowthCommand::Accept {
             invitation,

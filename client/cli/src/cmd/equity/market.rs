@@ -282,10 +282,10 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                            until_ms,
                            ..
                        }: &Order| {
-                let left = labels.show(terms.asset, terms.units);
+                let left = labels.format_amount(terms.asset, terms.units);
                 vec![
                     id.to_string(),
-                    name_of(terms.side),
+                    variant_name(terms.side),
                     left,
                     format_price(terms.price),
                     time(*until_ms),
@@ -320,7 +320,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
             let take = parse_quantity(chain, &take).await?;
 
             let act = Act::Swap {
-                with: with.checked(chain).await?,
+                with: with.checked_account_id(chain).await?,
                 give,
                 take,
                 reference,
@@ -333,8 +333,8 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                 chain.treasury_quote(Side::Sell).await?,
             ];
             context.format.print(&quotes, |quotes| {
-                fields(["subscribe", "redeem"].into_iter().zip(quotes.map(
-                    |quote| match quote.price {
+                format_fields(["subscribe", "redeem"].into_iter().zip(quotes.map(|quote| {
+                    match quote.price {
                         Some(units) => {
                             format!(
                                 "at {} POINT; {} WMALL are left today",
@@ -343,8 +343,8 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                             )
                         }
                         None => "no offer, or no trade for a day".into(),
-                    },
-                )))
+                    }
+                })))
             })
         }
         MarketCommand::Offer {
@@ -360,7 +360,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                 floor,
                 ceiling,
             };
-            propose(context, chain, Act::SetOffer(offer).body(), &out).await
+            draft_and_save_decision(context, chain, Act::SetOffer(offer).body(), &out).await
         }
     }
 }

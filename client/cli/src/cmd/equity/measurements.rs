@@ -49,7 +49,7 @@ pub(super) struct Measurements {
 
 impl Measurements {
     /// Adds a sample to a period, and forgets all periods before the preceding one.
-    pub(super) fn add(&mut self, period: u32, sample: &Holdings) {
+    pub(super) fn add_sample(&mut self, period: u32, sample: &Holdings) {
         self.periods
             .retain(|number, _| number.saturating_add(1) >= period);
 
@@ -96,7 +96,10 @@ impl Measurements {
     /// Returns each node's figures for a period and the keys of its disks, ordered by node name. A
     /// disk's bytes count only if the disk passed a challenge and was never quarantined in the
     /// period.
-    pub(super) fn figures(&self, period: u32) -> Option<Vec<(NodeFigures, Vec<DiskKey>)>> {
+    pub(super) fn node_figures_for_period(
+        &self,
+        period: u32,
+    ) -> Option<Vec<(NodeFigures, Vec<DiskKey>)>> {
         let sums = self.periods.get(&period)?;
         let mut nodes = BTreeMap::<_, Vec<_>>::new();
         sums.disks
@@ -156,7 +159,7 @@ mod tests {
                 is_quarantined: (key, step) == (1, 2),
                 challenges: (if key == 2 { 0 } else { passed }, 0),
             };
-            measurements.add(
+            measurements.add_sample(
                 7,
                 &Holdings {
                     tally,
@@ -165,7 +168,7 @@ mod tests {
             );
         }
 
-        let (figures, disks) = measurements.figures(7).unwrap().remove(0);
+        let (figures, disks) = measurements.node_figures_for_period(7).unwrap().remove(0);
         assert_eq!(
             (
                 figures.double_bytes,
@@ -176,7 +179,7 @@ mod tests {
             (250, 7, 8750, 3)
         );
 
-        measurements.add(9, &Holdings::default());
-        assert!(measurements.figures(7).is_none());
+        measurements.add_sample(9, &Holdings::default());
+        assert!(measurements.node_figures_for_period(7).is_none());
     }
 }

@@ -47,7 +47,7 @@ pub(crate) struct ShownProposal {
 }
 
 impl MotionArgs {
-    pub(super) async fn motion(self, chain: &ChainClient) -> Outcome<Motion> {
+    pub(super) async fn build_motion(self, chain: &ChainClient) -> Outcome<Motion> {
         let decisions = self
             .decisions
             .iter()
@@ -116,14 +116,14 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         let title = printable(&one.motion.title);
         vec![
             one.id.to_string(),
-            name_of(one.stage),
+            variant_name(one.stage),
             time(one.until_ms),
             describe_votes(one, polls.borrow().get(&one.id)),
             title,
         ]
     };
 
-    let listing = Listing::new(
+    let listing = PagedListing::new(
         context.format,
         &["id", "stage", "vote ends", "votes", "title"],
     );
@@ -198,7 +198,7 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
                         format_wmall(proposal.deposit)
                     ),
                 ),
-                ("stage", name_of(proposal.stage)),
+                ("stage", variant_name(proposal.stage)),
                 ("votes", describe_votes(proposal, poll.as_ref())),
                 ("vote ends", time(proposal.until_ms)),
                 ("due", time(proposal.due_ms)),
@@ -209,7 +209,7 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
 
             format!(
                 "{}\n{measures}\n\n{text}",
-                fields(
+                format_fields(
                     head.into_iter()
                         .chain(options)
                         .chain(winner)

@@ -188,7 +188,7 @@ fn describe(
 ) -> String {
     let income = equity.income;
     let budget = rewards.budget;
-    let head = fields([
+    let head = format_fields([
         (
             "supply",
             format!(
@@ -246,7 +246,7 @@ fn describe(
 
     let grant = |grant: &Grant| {
         vec![
-            name_of(grant.allocation),
+            variant_name(grant.allocation),
             format_wmall(grant.allocation.total()),
             format_wmall(grant.released),
             grant.beneficiary.address(),
@@ -311,7 +311,7 @@ async fn show_earnings(context: &Context, chain: &ChainClient, account: &Account
         let community = shown
             .community
             .map(|account| ("community", account.address()));
-        fields(
+        format_fields(
             amounts
                 .map(|(name, units)| (name, format!("{} POINT", format_point(units))))
                 .into_iter()
@@ -324,8 +324,12 @@ pub(super) async fn check_recipients(
     chain: &ChainClient,
     recipients: impl IntoIterator<Item = Recipient>,
 ) -> Outcome<Vec<AccountId>> {
-    futures_util::future::try_join_all(recipients.into_iter().map(|account| account.checked(chain)))
-        .await
+    futures_util::future::try_join_all(
+        recipients
+            .into_iter()
+            .map(|account| account.checked_account_id(chain)),
+    )
+    .await
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityCommand) -> Outcome {
@@ -365,12 +369,12 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
             out,
         } => {
             let beneficiaries = Box::new(Beneficiaries {
-                financing: to.financing.checked(chain).await?,
-                community: to.community.checked(chain).await?,
-                research: to.research.checked(chain).await?,
-                business: to.business.checked(chain).await?,
-                marketing: to.marketing.checked(chain).await?,
-                team: to.team.checked(chain).await?,
+                financing: to.financing.checked_account_id(chain).await?,
+                community: to.community.checked_account_id(chain).await?,
+                research: to.research.checked_account_id(chain).await?,
+                business: to.business.checked_account_id(chain).await?,
+                marketing: to.marketing.checked_account_id(chain).await?,
+                team: to.team.checked_account_id(chain).await?,
             });
             (
                 Act::Create {
@@ -389,7 +393,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
             asset,
             out,
         } => {
-            let to = to.checked(chain).await?;
+            let to = to.checked_account_id(chain).await?;
             let info = asset.info(chain).await?;
             (
                 Act::Spend {
@@ -429,5 +433,5 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
         }
     };
 
-    propose(context, chain, decision, &out).await
+    draft_and_save_decision(context, chain, decision, &out).await
 }

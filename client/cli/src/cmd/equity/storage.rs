@@ -11,7 +11,7 @@ use super::measurements::Measurements;
 use super::units::trimmed;
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::format_point;
-use crate::output::bytes;
+use crate::output::format_bytes;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RewardCommand {
@@ -104,7 +104,7 @@ async fn show_rewards(context: &Context, chain: &ChainClient, name: Option<NodeN
     }
 
     if all.is_empty() {
-        context.confirm(
+        context.print_notice(
             "note: a node is listed once attestors have reported on it, and the next period has ended; `wmall status` has the nodes' names",
         );
     }
@@ -127,7 +127,7 @@ async fn show_rewards(context: &Context, chain: &ChainClient, name: Option<NodeN
                 figures.single_bytes,
                 figures.double_bytes,
             ]
-            .map(bytes)
+            .map(format_bytes)
             .join(" / "),
             format!(
                 "{} of {}",
@@ -163,7 +163,11 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: RewardC
             node_config,
             execute: args,
         } => {
-            let all = sign_registrations(chain, account.checked(chain).await?, &node_config)?;
+            let all = sign_registrations(
+                chain,
+                account.checked_account_id(chain).await?,
+                &node_config,
+            )?;
             execute(context, chain, Act::Register(all).body(), &args).await
         }
         RewardCommand::Rewards { name } => show_rewards(context, chain, name).await,

@@ -184,7 +184,11 @@ async fn parse_funds(chain: &ChainClient, asset: &AssetArg, amount: &str) -> Out
 impl PayoutArgs {
     async fn resolve(self, chain: &ChainClient) -> Outcome<(u32, AccountId, Funds)> {
         let funds = parse_funds(chain, &self.asset, &self.amount).await?;
-        Ok((self.contract, self.to.checked(chain).await?, funds))
+        Ok((
+            self.contract,
+            self.to.checked_account_id(chain).await?,
+            funds,
+        ))
     }
 }
 
@@ -222,7 +226,10 @@ async fn show(
             })
             .await?;
         let labels = AssetLabels::fetch(chain, [info.id]).await;
-        balance = units.parse().ok().map(|units| labels.show(info.id, units));
+        balance = units
+            .parse()
+            .ok()
+            .map(|units| labels.format_amount(info.id, units));
     }
 
     if let Some(file) = save {
@@ -232,7 +239,7 @@ async fn show(
         }
 
         let code = chain.table_entry(&CODE, &contract.code).await?;
-        replace(
+        replace_file_atomically(
             &file,
             &code.ok_or(ChainError::NotFound("no validator has the code yet".into()))?,
         )?;
@@ -257,7 +264,7 @@ async fn show(
                 ("code", Hex(contract.code).to_string()),
                 ("methods", contract.methods.join(", ")),
             ];
-            fields(
+            format_fields(
                 all.into_iter()
                     .chain(balance.clone().map(|amount| ("balance", amount))),
             )
@@ -272,7 +279,7 @@ async fn show_state(
     key: Option<String>,
 ) -> Outcome {
     let owner = chain.contract(id).await?.owner;
-    let mut listing = Listing::new(context.format, &["key", "value"]);
+    let mut listing = PagedListing::new(context.format, &["key", "value"]);
     let row = |slot: &Slot| vec![printable(&slot.key), printable(&slot.value)];
 
     if let Some(key) = key {
@@ -285,7 +292,7 @@ async fn show_state(
                 ),
                 error => error,
             });
-        listing.page(
+        listing.print_page(
             &[Slot {
                 key,
                 value: value?.ok_or(ChainError::NotFound("the contract has no such key".into()))?,
@@ -308,7 +315,7 @@ async fn show_state(
         };
 
         after = Some(last.key.clone());
-        listing.page(&page, row)?;
+        listing.print_page(&page, row)?;
     }
 }
 
@@ -388,7 +395,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
                     one.owner.address(),
                 ]
             };
-            Listing::new(context.format, &["id", "name", "state", "owner"])
+            PagedListing::new(context.format, &["id", "name", "state", "owner"])
                 .print_all_by_id(fetch, |one: &Contract| one.id.into(), row)
                 .await
         }
@@ -426,7 +433,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
         ContractCommand::Release { payout, out } => {
             let chain = &context.chain()?;
             let (contract, to, funds) = payout.resolve(chain).await?;
-            propose(
+            draft_and_save_decision(
                 context,
                 chain,
                 Act::Release {
@@ -444,7 +451,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             undo,
             out,
         }) => {
-            propose(
+            draft_and_save_decision(
                 context,
                 &context.chain()?,
                 Act::SetEnabled {
@@ -461,7 +468,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             undo,
             out,
         }) => {
-            propose(
+            draft_and_save_decision(
                 context,
                 &context.chain()?,
                 Act::SetApproved {

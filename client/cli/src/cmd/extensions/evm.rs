@@ -186,7 +186,7 @@ impl EvmCommand {
 impl StablecoinArgs {
     /// Returns the stablecoin vault of the payment gateway that `--gateway` names. Without that
     /// option, there must be exactly one vault. Fails if the gateway is not an active member.
-    async fn vault(&self, chain: &ChainClient) -> Outcome<Vault> {
+    async fn active_gateway_vault(&self, chain: &ChainClient) -> Outcome<Vault> {
         let gateway = match (self.gateway, &overview(chain).await?.vaults[..]) {
             (Some(gateway), _) | (None, &[Vault { gateway, .. }]) => gateway,
             (None, all) => {
@@ -209,7 +209,7 @@ impl StablecoinArgs {
     }
 }
 
-async fn deploy(
+async fn deploy_token_and_draft_appointment(
     context: &Context,
     wallet: &Wallet,
     mandate: MandateArgs,
@@ -218,7 +218,7 @@ async fn deploy(
 ) -> Outcome {
     let chain = &context.chain()?;
     let ledger_id = chain.genesis().id().0.0;
-    let mandate = mandate.mandate(1);
+    let mandate = mandate.into_mandate(1);
     let appoint = |token| {
         Act::Appoint {
             token,
@@ -246,11 +246,11 @@ async fn deploy(
         Some(hash) => hash,
         None => TokenContract::deploy(wallet, ledger_id, &mandate).await?,
     };
-    context.confirm(format!(
+    context.print_notice(format!(
         "the token is deployed; to draft its decision again, add --deployment 0x{hash}"
     ));
 
-    propose(
+    draft_and_save_decision(
         context,
         chain,
         appoint(TokenContract::deployed(&wallet.node, hash, ledger_id, &mandate).await?),
@@ -261,7 +261,12 @@ async fn deploy(
 
 /// Runs `wmall evm cover`, which gives up `units` of the sender's WMALL to back ERC-20 tokens that
 /// have no WMALL locked for them. Fails if less than `units` is unbacked.
-async fn cover(context: &Context, units: u64, node: &EvmNodeArgs, args: &ExecuteArgs) -> Outcome {
+async fn back_unbacked_tokens(
+    context: &Context,
+    units: u64,
+    node: &EvmNodeArgs,
+    args: &ExecuteArgs,
+) -> Outcome {
     let chain = &context.chain()?;
     let status = TokenContract::open(&node.node()?, &bridge(chain).await?.token)
         .await?
@@ -269,7 +274,7 @@ async fn cover(context: &Context, units: u64, node: &EvmNodeArgs, args: &Execute
         .await?;
     let unbacked = status.unbacked(&bridge(chain).await?);
     if units > unbacked {
-        return Err(Failure::refused(format!(
+        return Err(Failure::refused_as_unsafe(format!(
             "only {} WMALL is unbacked; nothing was sent",
             format_wmall(unbacked)
         ))
@@ -319,8 +324,8 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
         }
         EvmCommand::Return { to, amount, wallet } => {
             let chain = &context.chain()?;
-            let wallet = wallet.wallet(context)?;
-            let to = to.checked(chain).await?;
+            let wallet = wallet.load_evm_wallet(context)?;
+            let to = to.checked_account_id(chain).await?;
 
             let bridge = bridge(chain).await?;
             if bridge.open_mandate().is_none() {
@@ -333,7 +338,8 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
                 .await?
                 .burn(&wallet, to, amount)
                 .await?;
-            Crossing::mined(&mined, to, format!("{} WMALL", format_wmall(amount))).print(context)
+            Crossing::awaiting_finality(&mined, to, format!("{} WMALL", format_wmall(amount)))
+                .print(context)
         }
         EvmCommand::Withdraw {
             to,
@@ -343,7 +349,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             execute: args,
         } => {
             let chain = &context.chain()?;
-            let vault = cash.vault(chain).await?;
+            let vault = cash.active_gateway_vault(chain).await?;
             if let Some(node) = node.optional_node()? {
                 VaultContract::open(&node, &vault)
                     .await?
@@ -361,30 +367,42 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
         }
         EvmCommand::Deposit { to, cash, wallet } => {
             let chain = &context.chain()?;
-            let wallet = wallet.wallet(context)?;
-            let to = to.checked(chain).await?;
-            let vault = VaultContract::open(&wallet.node, &cash.vault(chain).await?).await?;
+            let wallet = wallet.load_evm_wallet(context)?;
+            let to = to.checked_account_id(chain).await?;
+            let vault =
+                VaultContract::open(&wallet.node, &cash.active_gateway_vault(chain).await?).await?;
 
-            Crossing::mined(
+            Crossing::awaiting_finality(
                 &vault.deposit(&wallet, to, cash.amount).await?,
                 to,
                 format!("{} POINT", format_point(cash.amount)),
             )
             .print(context)
         }
-        EvmCommand::Relay { id, wallet } => relay(context, &wallet.wallet(context)?, id).await,
+        EvmCommand::Relay { id, wallet } => {
+            relay(context, &wallet.load_evm_wallet(context)?, id).await
+        }
         EvmCommand::Cover {
             amount,
             node,
             execute,
-        } => cover(context, amount, &node, &execute).await,
+        } => back_unbacked_tokens(context, amount, &node, &execute).await,
         EvmCommand::Key(command) => evm_options::run_key_command(context, command),
         EvmCommand::Deploy {
             mandate,
             deployment,
             wallet,
             out,
-        } => deploy(context, &wallet.wallet(context)?, mandate, deployment, &out).await,
+        } => {
+            deploy_token_and_draft_appointment(
+                context,
+                &wallet.load_evm_wallet(context)?,
+                mandate,
+                deployment,
+                &out,
+            )
+            .await
+        }
         EvmCommand::Committee { mandate, out } => {
             let chain = &context.chain()?;
             let bridge = bridge(chain).await?;
@@ -393,12 +411,12 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
                     .hint("replace the first one with `wmall evm deploy`")
             })?;
 
-            propose(
+            draft_and_save_decision(
                 context,
                 chain,
                 Act::Appoint {
                     token: bridge.token,
-                    mandate: mandate.mandate(old.number + 1),
+                    mandate: mandate.into_mandate(old.number + 1),
                 }
                 .body(),
                 &out,
@@ -406,7 +424,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             .await
         }
         EvmCommand::Halt { undo, out } => {
-            propose(
+            draft_and_save_decision(
                 context,
                 &context.chain()?,
                 Act::Halt { is_halted: !undo }.body(),
@@ -416,8 +434,8 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
         }
         EvmCommand::Signer(command) => evm_daemon::run(context, Role::Signer, command).await,
         EvmCommand::Gateway(command) => evm_daemon::run(context, Role::Gateway, command).await,
-        EvmCommand::Pause { token } => evm_daemon::pause(context, token).await,
-        EvmCommand::Resume => evm_daemon::resume(context).await,
+        EvmCommand::Pause { token } => evm_daemon::pause_bridge(context, token).await,
+        EvmCommand::Resume => evm_daemon::vote_to_resume_bridge(context).await,
         EvmCommand::Vault(args) => evm_daemon::deploy_vault(context, args).await,
     }
 }

@@ -57,7 +57,7 @@ pub(crate) struct VaultArgs {
 fn init(context: &Context, args: InitArgs) -> Outcome {
     let file = args.dir.join("evm.toml");
     if file.exists() {
-        context.confirm(format!("{} exists, and was not changed", file.display()));
+        context.print_notice(format!("{} exists, and was not changed", file.display()));
     } else {
         // Validate the node's URL before writing any file.
         args.node.node()?;
@@ -88,7 +88,7 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
                 .map_err(|e| Failure::local("cannot save the key", &e))?;
         }
 
-        replace(
+        replace_file_atomically(
             &file,
             toml::to_string(&config)
                 .map_err(|e| Failure::bad_config(&file, &e))?
@@ -108,7 +108,7 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
 }
 
 fn open_daemon(context: &Context) -> Outcome<Daemon> {
-    let file = context.role_config()?;
+    let file = context.node_config_path()?;
     let config = Config::load(file)
         .map_err(|why| Failure::from(why).hint("--config names the daemon's evm.toml"))?;
 
@@ -131,7 +131,7 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
         }
         RoleCommand::Run { exit_with_parent } => {
             let daemon = open_daemon(context)?;
-            let file = context.role_config()?;
+            let file = context.node_config_path()?;
             let config = Config::load(file)?;
 
             wmall_runtime::logging::init_node(
@@ -146,17 +146,17 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
                 .run(
                     role,
                     &file.with_file_name("."),
-                    role::shutdown(exit_with_parent)?,
+                    role::install_shutdown_handlers(exit_with_parent)?,
                 )
                 .await;
-            stopped.map_err(|why| Failure::role(role.name(), &why))
+            stopped.map_err(|why| Failure::node_stopped(role.name(), &why))
         }
     }
 }
 
 /// Pauses both sides of the bridge: the module on the ledger, and the token contract on the EVM
 /// chain. The two requests run concurrently, so that a chain that is down does not delay the other.
-pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outcome {
+pub(super) async fn pause_bridge(context: &Context, token: Option<EvmAddress>) -> Outcome {
     let daemon = open_daemon(context)?;
     let signer = daemon.signer();
 
@@ -174,7 +174,7 @@ pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outco
 
     let report = |side: &str, result: Result<(), EvmError>| {
         result
-            .inspect(|()| context.confirm(format!("paused the {side}")))
+            .inspect(|()| context.print_notice(format!("paused the {side}")))
             .inspect_err(|why| eprintln!("the {side} is NOT paused: {why}"))
     };
 
@@ -185,9 +185,9 @@ pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outco
     Ok(token.and(ledger)?)
 }
 
-pub(super) async fn resume(context: &Context) -> Outcome {
+pub(super) async fn vote_to_resume_bridge(context: &Context) -> Outcome {
     open_daemon(context)?.signer().resume().await?;
-    context.confirm(
+    context.print_notice(
         "voted to resume; once over two thirds of the signers have, a relay resumes the token",
     );
     Ok(())
@@ -243,7 +243,7 @@ pub(super) async fn deploy_vault(context: &Context, args: VaultArgs) -> Outcome 
 
     // The ledger's record is permanent, so wait until no EVM reorganisation can undo the
     // deployment.
-    context.confirm("deployed the vault; waiting up to an hour until its block is final");
+    context.print_notice("deployed the vault; waiting up to an hour until its block is final");
     let address = wallet.node.finally_created(mined).await?;
     chain
         .planner(&key)

@@ -51,7 +51,7 @@ pub(crate) struct WalletArgs {
 }
 
 impl WalletArgs {
-    pub(super) fn wallet(&self, context: &Context) -> Outcome<Wallet> {
+    pub(super) fn load_evm_wallet(&self, context: &Context) -> Outcome<Wallet> {
         let mut wallet = Wallet::new(self.node.node()?, EvmKey::load(&self.evm_key)?);
         wallet.max_fee_gwei = self.max_fee_gwei;
         wallet.timeout = context.timeout.unwrap_or(wallet.timeout);
@@ -93,7 +93,7 @@ pub(super) fn parse_hash(text: &str) -> Result<Hex, &'static str> {
 }
 
 impl MandateArgs {
-    pub(super) fn mandate(mut self, number: u64) -> Mandate {
+    pub(super) fn into_mandate(mut self, number: u64) -> Mandate {
         self.signers.sort_by_key(|signer| signer.address);
         Mandate {
             number,

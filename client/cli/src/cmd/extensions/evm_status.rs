@@ -167,7 +167,7 @@ fn describe(
         }
     }
 
-    fields(
+    format_fields(
         rows.into_iter().chain(
             ledger
                 .problems
@@ -224,7 +224,7 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
     context.format.print(&shown, describe)
 }
 
-async fn outbound_crossing(
+async fn transfer_to_evm_status(
     chain: &ChainClient,
     node: Option<Node>,
     transfer: Outbound,
@@ -270,7 +270,7 @@ async fn outbound_crossing(
 impl Crossing {
     /// Creates the status of a token burn or vault deposit that is in an EVM block, but not final
     /// yet.
-    pub(super) fn mined(mined: &Mined, to: AccountId, amount: String) -> Self {
+    pub(super) fn awaiting_finality(mined: &Mined, to: AccountId, amount: String) -> Self {
         Self {
             id: mined.hash,
             state: CrossingState::AwaitsFinality,
@@ -284,11 +284,11 @@ impl Crossing {
         context.format.print(self, |one| {
             let head = [
                 ("id", one.id.to_string()),
-                ("state", name_of(one.state)),
+                ("state", variant_name(one.state)),
                 ("amount", one.amount.clone()),
                 ("to", one.to.clone()),
             ];
-            fields(
+            format_fields(
                 head.into_iter()
                     .chain(one.deadline_ms.map(|ms| ("deadline", time(ms)))),
             )
@@ -297,7 +297,7 @@ impl Crossing {
 }
 
 /// Returns the burn or deposit that the EVM transaction `mined` made, if any.
-async fn inbound_crossing(
+async fn burn_or_deposit_status(
     chain: &ChainClient,
     node: &Node,
     mined: &Mined,
@@ -318,7 +318,7 @@ async fn inbound_crossing(
         };
         return Ok(Some(Crossing {
             state,
-            ..Crossing::mined(mined, to, format!("{} WMALL", format_wmall(units)))
+            ..Crossing::awaiting_finality(mined, to, format!("{} WMALL", format_wmall(units)))
         }));
     }
 
@@ -334,7 +334,7 @@ async fn inbound_crossing(
             };
             return Ok(Some(Crossing {
                 state,
-                ..Crossing::mined(mined, to, format!("{} POINT", format_point(units)))
+                ..Crossing::awaiting_finality(mined, to, format!("{} POINT", format_point(units)))
             }));
         }
     }
@@ -343,7 +343,7 @@ async fn inbound_crossing(
 }
 
 /// Returns the withdrawal that the ledger transaction `id` requested, if any.
-async fn withdrawal_crossing(
+async fn stablecoin_withdrawal_status(
     chain: &ChainClient,
     node: &Node,
     id: Hex,
@@ -407,7 +407,7 @@ pub(super) async fn show(
     id: Hex,
 ) -> Outcome {
     if let Some(transfer) = chain.latest_entry(&TRANSFERS, &TransactionId(id.0)).await? {
-        return outbound_crossing(chain, node.optional_node()?, transfer)
+        return transfer_to_evm_status(chain, node.optional_node()?, transfer)
             .await?
             .print(context);
     }
@@ -425,8 +425,8 @@ pub(super) async fn show(
     }
 
     let found = match node.mined(id).await? {
-        Some(mined) => inbound_crossing(chain, node, &mined).await?,
-        None => withdrawal_crossing(chain, node, id).await?,
+        Some(mined) => burn_or_deposit_status(chain, node, &mined).await?,
+        None => stablecoin_withdrawal_status(chain, node, id).await?,
     };
     let not_found = Failure::check(
         "not_found",

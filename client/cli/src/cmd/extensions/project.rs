@@ -49,11 +49,11 @@ pub(super) fn create(context: &Context, directory: &Path, example: Example) -> O
     }
 
     create_directory(directory)?;
-    files
-        .iter()
-        .try_for_each(|(name, text)| replace(&directory.join(name), text.as_bytes()))?;
+    files.iter().try_for_each(|(name, text)| {
+        replace_file_atomically(&directory.join(name), text.as_bytes())
+    })?;
 
-    context.confirm(format!(
+    context.print_notice(format!(
         "created {}; there, run `npm install`, `npm run build` and `wmall contract test`",
         directory.display()
     ));

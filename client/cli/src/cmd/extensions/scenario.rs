@@ -12,7 +12,7 @@ use crate::cmd::files::read_at_most;
 
 /// The id of the contract under test, which is the first to be deployed in the sandbox.
 const CONTRACT_ID: u32 = 1;
-const FORMAT_HINT: &str = "docs/guides/contracts.md describes the test file";
+const TEST_FILE_FORMAT_HINT: &str = "docs/guides/contracts.md describes the test file";
 
 /// The content of a test file.
 #[derive(Deserialize)]
@@ -22,14 +22,14 @@ struct Scenario {
     merchants: Vec<String>,
     daily_limit: Option<u64>,
     #[serde(default)]
-    init: Vec<Text>,
+    init: Vec<ScenarioValue>,
     call: Vec<Step>,
 }
 
 /// An argument or expected output. A string `@name` stands for the address of that account.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a string or a whole number")]
-enum Text {
+enum ScenarioValue {
     String(String),
     Number(u64),
 }
@@ -43,10 +43,10 @@ struct Step {
     caller: Option<String>,
     method: String,
     #[serde(default)]
-    arguments: Vec<Text>,
+    arguments: Vec<ScenarioValue>,
     pay: Option<String>,
     limit: Option<u64>,
-    returns: Option<Text>,
+    returns: Option<ScenarioValue>,
     emits: Option<Vec<String>>,
     /// The name of the result code that the call must fail with.
     fails: Option<String>,
@@ -74,7 +74,7 @@ fn account_by_name(sandbox: &mut Sandbox, name: &str) -> Outcome<AccountId> {
     })
 }
 
-impl Text {
+impl ScenarioValue {
     fn resolve(&self, sandbox: &mut Sandbox) -> Outcome<String> {
         match self {
             Self::Number(number) => Ok(number.to_string()),
@@ -221,7 +221,7 @@ pub(super) fn read_code(file: &Path) -> Outcome<Vec<u8>> {
 /// Deploys `code` in a new sandbox, and makes the calls of the test `file`.
 fn run_scenario(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
     let mut scenario: Scenario = wmall_runtime::config::load_file(file)
-        .map_err(|why| Failure::usage(why).hint(FORMAT_HINT))?;
+        .map_err(|why| Failure::usage(why).hint(TEST_FILE_FORMAT_HINT))?;
 
     let sandbox = &mut Sandbox::new()?;
     scenario
@@ -263,7 +263,7 @@ fn run_scenario(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
                 file.display(),
                 why.reason()
             ))
-            .hint(FORMAT_HINT)
+            .hint(TEST_FILE_FORMAT_HINT)
         })
     };
     (1..).zip(scenario.call).map(run).collect()

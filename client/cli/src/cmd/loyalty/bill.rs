@@ -26,7 +26,7 @@ pub(crate) struct RefundBillArgs {
     acting: MerchantActionArgs,
 }
 
-pub(super) async fn refund(
+pub(super) async fn refund_bill(
     context: &Context,
     chain: &ChainClient,
     args: RefundBillArgs,

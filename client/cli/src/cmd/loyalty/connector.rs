@@ -9,7 +9,8 @@ use wmall_till::{
 };
 
 use super::till::{
-    FileFormatArgs, SourceArgs, TillArgs, import_failure, open_input, preview, report_findings,
+    FileFormatArgs, SourceArgs, TillArgs, describe_file_preview, import_failure, open_input,
+    report_findings,
 };
 use crate::cmd::chain::prelude::*;
 
@@ -125,7 +126,7 @@ async fn import_opening_balances(context: &Context, args: BalancesArgs, dry_run:
 
     let mut recorded = None;
     if !dry_run {
-        let opened = balances.open(&args.till.till(context).await?).await;
+        let opened = balances.open(&args.till.open_till(context).await?).await;
         recorded = Some(
             opened
                 .map_err(|error| import_failure(&args.file, error))?
@@ -143,17 +144,22 @@ async fn import_opening_balances(context: &Context, args: BalancesArgs, dry_run:
             findings: balances.findings,
         },
         |done| {
-            let dry_run = || format!("{}dry run: nothing was sent", preview(&done.findings));
+            let dry_run = || {
+                format!(
+                    "{}dry run: nothing was sent",
+                    describe_file_preview(&done.findings)
+                )
+            };
             let sent = recorded.map_or_else(dry_run, |count| format!("recorded now: {count}"));
             format!("members: {members}; points: {}\n{sent}", done.points)
         },
     )
 }
 
-async fn compare(context: &Context, args: BalancesArgs) -> Outcome {
+async fn compare_balances_with_ledger(context: &Context, args: BalancesArgs) -> Outcome {
     let comparison = args
         .read(context)?
-        .compare(&args.till.till(context).await?)
+        .compare(&args.till.open_till(context).await?)
         .await?;
 
     context.format.print(
@@ -198,7 +204,7 @@ pub(crate) async fn run(context: &Context, command: ConnectorCommand) -> Outcome
         ConnectorCommand::Opening { balances, dry_run } => {
             import_opening_balances(context, balances, dry_run).await
         }
-        ConnectorCommand::Compare(args) => compare(context, args).await,
+        ConnectorCommand::Compare(args) => compare_balances_with_ledger(context, args).await,
         ConnectorCommand::Profile { name } => {
             line(Profile::built_in(&name).unwrap_or_default().trim_end())
         }
@@ -254,7 +260,7 @@ async fn run_connector(context: &Context, args: ConnectorArgs) -> Outcome {
     };
 
     let stopped = |error: std::io::Error| Failure::local("cannot run the connector", &error);
-    let connector = Connector::bind_to(till.till(context).await?, options, source)
+    let connector = Connector::bind_to(till.open_till(context).await?, options, source)
         .await
         .map_err(stopped)?;
     line(&format!(

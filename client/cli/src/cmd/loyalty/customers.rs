@@ -4,14 +4,16 @@ use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
 use wmall_chain_runtime::points::{Act, Change, Customer, Entry, MemberId, Program};
 
-use super::merchant::{MerchantActionArgs, MerchantOf, SecretArgs, parse_member, program_of};
+use super::merchant::{
+    MerchantActionArgs, MerchantArg, SecretArgs, parse_member_number, resolve_points_program,
+};
 use crate::cmd::chain::prelude::*;
 
 /// The options of an award, a reversal or a redemption.
 #[derive(Debug, Args)]
 pub(crate) struct EntryArgs {
     /// The customer's number in the merchant's own system.
-    #[arg(long, value_name = "NUMBER", value_parser = parse_member)]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_member_number)]
     member: Option<String>,
     /// Your own id for this, such as the receipt number. It counts once, so running the command again is safe.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
@@ -24,7 +26,10 @@ pub(crate) struct EntryArgs {
 
 impl EntryArgs {
     /// Returns the merchant's points program, and the hashed id of `--member` if it is given.
-    async fn resolve(&self, chain: &ChainClient) -> Outcome<(Program, Option<MemberId>)> {
+    async fn program_and_member_id(
+        &self,
+        chain: &ChainClient,
+    ) -> Outcome<(Program, Option<MemberId>)> {
         let program = self.acting.program(chain).await?;
         let Some(number) = &self.member else {
             return Ok((program, None));
@@ -40,7 +45,7 @@ impl EntryArgs {
         ))
     }
 
-    async fn record(
+    async fn record_points_change(
         self,
         context: &Context,
         chain: &ChainClient,
@@ -113,14 +118,14 @@ pub(crate) enum CustomerCommand {
 #[command(group = ArgGroup::new("customer").args(["account", "member"]).required(true))]
 pub(crate) struct BalanceArgs {
     /// The customer's number in the merchant's own system.
-    #[arg(long, value_name = "NUMBER", value_parser = parse_member)]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_member_number)]
     member: Option<String>,
     /// Address, id or key file of the customer's account.
     #[arg(long, value_parser = parse_account)]
     account: Option<AccountArg>,
     /// Symbol of the merchant's points, or its address. [default: the account of --key]
     #[arg(long, env = "WMALL_MERCHANT")]
-    merchant: Option<MerchantOf>,
+    merchant: Option<MerchantArg>,
     /// The merchant's key file. Nothing is signed.
     #[arg(long, value_name = "FILE", env = "WMALL_KEY")]
     key: Option<PathBuf>,
@@ -136,7 +141,7 @@ pub(crate) enum LinkCommand {
         /// Address or id of the customer's account.
         account: Recipient,
         /// The customer's number in the merchant's own system.
-        #[arg(long, value_name = "NUMBER", value_parser = parse_member)]
+        #[arg(long, value_name = "NUMBER", value_parser = parse_member_number)]
         member: String,
         #[command(flatten)]
         secret: SecretArgs,
@@ -147,7 +152,7 @@ pub(crate) enum LinkCommand {
     #[command(after_help = "wmall points link accept --key alice.key TEA")]
     Accept {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -157,7 +162,7 @@ pub(crate) enum LinkCommand {
     #[command(after_help = "wmall points link return --key alice.key TEA --points 10")]
     Return {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         /// Number of points.
         #[arg(long)]
         points: String,
@@ -185,7 +190,7 @@ pub(crate) struct PointsBalance {
 
 async fn show_balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> Outcome {
     let key = args.key.as_deref().map(load_key_file).transpose()?;
-    let program = program_of(chain, args.merchant.as_ref(), key.as_ref()).await?;
+    let program = resolve_points_program(chain, args.merchant.as_ref(), key.as_ref()).await?;
 
     let (customer, card) = match args.account.map(account_id_of).transpose()? {
         Some(account) => {
@@ -225,7 +230,7 @@ async fn show_balance(context: &Context, chain: &ChainClient, args: BalanceArgs)
         },
         |shown| {
             let linked = shown.linked.map(|account| ("linked to", account.address()));
-            fields(
+            format_fields(
                 [
                     ("balance", shown.balance.clone()),
                     ("debt", shown.debt.clone()),
@@ -247,7 +252,7 @@ async fn run_link_command(context: &Context, chain: &ChainClient, command: LinkC
             acting,
         } => {
             let program = acting.program(chain).await?;
-            let account = account.checked(chain).await?;
+            let account = account.checked_account_id(chain).await?;
             let member = secret
                 .load_verified(&program, Some(&acting.key()?))?
                 .member(&member);
@@ -296,9 +301,9 @@ pub(crate) async fn run(
 ) -> Outcome {
     match command {
         CustomerCommand::Award { to, points, entry } => {
-            let (program, member) = entry.resolve(chain).await?;
+            let (program, member) = entry.program_and_member_id(chain).await?;
             let customer = match to {
-                Some(to) => Customer::Account(to.checked(chain).await?),
+                Some(to) => Customer::Account(to.checked_account_id(chain).await?),
                 None => {
                     Customer::Member(member.ok_or_else(|| Failure::usage("give --to or --member"))?)
                 }
@@ -308,14 +313,16 @@ pub(crate) async fn run(
                 customer,
                 units: parse_amount(&points, program.decimals)?,
             };
-            entry.record(context, chain, &program, change).await
+            entry
+                .record_points_change(context, chain, &program, change)
+                .await
         }
         CustomerCommand::Reverse {
             sale,
             points,
             entry,
         } => {
-            let (program, member) = entry.resolve(chain).await?;
+            let (program, member) = entry.program_and_member_id(chain).await?;
             let units = points
                 .map(|points| parse_amount(&points, program.decimals))
                 .transpose()?;
@@ -327,15 +334,22 @@ pub(crate) async fn run(
                     units,
                 },
             };
-            entry.record(context, chain, &program, change).await
+            entry
+                .record_points_change(context, chain, &program, change)
+                .await
         }
         CustomerCommand::Redeem { points, entry } => {
-            let (program, member) = entry.resolve(chain).await?;
+            let (program, member) = entry.program_and_member_id(chain).await?;
             let units = parse_amount(&points, program.decimals)?;
 
             if let Some(member) = member {
                 return entry
-                    .record(context, chain, &program, Change::Redeem { member, units })
+                    .record_points_change(
+                        context,
+                        chain,
+                        &program,
+                        Change::Redeem { member, units },
+                    )
                     .await;
             }
 

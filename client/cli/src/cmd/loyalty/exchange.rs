@@ -5,7 +5,7 @@ use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
 use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
 
-use super::merchant::{MerchantActionArgs, MerchantOf, parse_percent};
+use super::merchant::{MerchantActionArgs, MerchantArg, parse_percent};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -43,7 +43,7 @@ impl TradeArgs {
         self,
         context: &Context,
         chain: &ChainClient,
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         trade: impl FnOnce(AccountId) -> Trade,
     ) -> Outcome {
         let program = merchant.program(chain).await?;
@@ -94,9 +94,9 @@ pub(crate) enum ExchangeCommand {
     #[command(after_help = "wmall exchange quote TEA NOODLE --points 500")]
     Quote {
         /// Symbol of the points to give, or POINT.
-        from: MerchantOf,
+        from: MerchantArg,
         /// Symbol of the points to get, or POINT.
-        to: MerchantOf,
+        to: MerchantArg,
         /// Number of points to give or, if FROM is POINT, to buy.
         #[arg(long)]
         points: String,
@@ -105,7 +105,7 @@ pub(crate) enum ExchangeCommand {
     #[command(after_help = "wmall exchange sell --key alice.key TEA --points 500")]
     Sell {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         #[command(flatten)]
         trade: TradeArgs,
     },
@@ -113,7 +113,7 @@ pub(crate) enum ExchangeCommand {
     #[command(after_help = "wmall exchange buy --key alice.key TEA --points 500 --limit 5.10")]
     Buy {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         #[command(flatten)]
         trade: TradeArgs,
     },
@@ -123,9 +123,9 @@ pub(crate) enum ExchangeCommand {
     )]
     Convert {
         /// Symbol of the points to give.
-        from: MerchantOf,
+        from: MerchantArg,
         /// Symbol of the points to get.
-        to: MerchantOf,
+        to: MerchantArg,
         #[command(flatten)]
         trade: TradeArgs,
     },
@@ -141,11 +141,11 @@ pub(crate) struct Quote {
 async fn show_quote(
     context: &Context,
     chain: &ChainClient,
-    sides: [MerchantOf; 2],
+    sides: [MerchantArg; 2],
     points: &str,
 ) -> Outcome {
-    let side = async |side: &MerchantOf| match side {
-        MerchantOf::Symbol(symbol) if symbol == "POINT" => Ok(None),
+    let side = async |side: &MerchantArg| match side {
+        MerchantArg::Symbol(symbol) if symbol == "POINT" => Ok(None),
         side => side.program(chain).await.map(Some),
     };
     let from = side(&sides[0]).await?;
@@ -222,7 +222,7 @@ pub(crate) async fn run(
                 .and_then(|rate| rate.next)
                 .filter(|next| next.price == price)
             {
-                context.confirm(format!(
+                context.print_notice(format!(
                     "note: the new rate applies from {}",
                     time(next.from_ms)
                 ));

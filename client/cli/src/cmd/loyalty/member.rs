@@ -3,7 +3,7 @@
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
 use wmall_chain_runtime::queries;
 
-use super::merchant::{MerchantOf, format_point, parse_point};
+use super::merchant::{MerchantArg, format_point, parse_point};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -45,7 +45,7 @@ pub(crate) enum RightArg {
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
     /// Address of the member, or the symbol of its points.
-    member: MerchantOf,
+    member: MerchantArg,
     #[command(flatten)]
     out: DecisionFile,
 }
@@ -87,7 +87,7 @@ pub(crate) enum MemberCommand {
     #[command(after_help = "wmall member show TEA")]
     Show {
         /// Address of the member, or the symbol of its points.
-        member: MerchantOf,
+        member: MerchantArg,
     },
     /// Manage the keys that act for a merchant.
     #[command(subcommand)]
@@ -130,7 +130,7 @@ pub(crate) enum StaffCommand {
     #[command(after_help = "wmall member staff ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
 }
 
@@ -148,10 +148,10 @@ async fn frozen_accounts(chain: &ChainClient) -> Outcome<Vec<AccountId>> {
 fn member_row(member: &Member, frozen: &[AccountId]) -> Vec<String> {
     let status = match member.status {
         Status::Revoked if frozen.contains(&member.account) => "revoked, frozen".into(),
-        status => name_of(status),
+        status => variant_name(status),
     };
     let name = printable(&member.name);
-    let roles = Vec::from_iter(member.roles.iter().map(name_of));
+    let roles = Vec::from_iter(member.roles.iter().map(variant_name));
 
     vec![
         member.id.to_string(),
@@ -174,9 +174,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
             deposit,
             out,
         } => {
-            let account = account.checked(chain).await?;
+            let account = account.checked_account_id(chain).await?;
             let roles = roles.into_iter().map(Role::from).collect();
-            return propose(
+            return draft_and_save_decision(
                 context,
                 chain,
                 Act::Admit {
@@ -196,7 +196,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
         MemberCommand::Ls => {
             let fetch = async |from| Ok(chain.run_query(queries::Members { from }).await?);
             let frozen = frozen_accounts(chain).await?;
-            return Listing::new(context.format, COLUMNS)
+            return PagedListing::new(context.format, COLUMNS)
                 .print_all_by_id(
                     fetch,
                     |one: &Member| one.id.into(),
@@ -208,7 +208,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
             let member = chain.member(&member.account(chain).await?).await?;
             let frozen = frozen_accounts(chain).await?;
             return context.format.print(&member, |member| {
-                fields(COLUMNS.iter().copied().zip(member_row(member, &frozen)))
+                format_fields(COLUMNS.iter().copied().zip(member_row(member, &frozen)))
             });
         }
         MemberCommand::Staff(command) => return run_staff_command(context, chain, command).await,
@@ -216,18 +216,18 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
 
     let account = args.member.account(chain).await?;
     if status == Status::Active {
-        warn_of_pending_key(chain, &account).await;
+        warn_of_pending_key_replacement(chain, &account).await;
     }
 
     let act = Act::SetStatus { account, status };
-    propose(context, chain, act.body(), &args.out).await
+    draft_and_save_decision(context, chain, act.body(), &args.out).await
 }
 
 /// Warns if the council is replacing a suspended member's key, and the new key does not apply yet.
 /// Ending the suspension now would let the old key pay again, and cancel the replacement.
 ///
 /// The ledger still allows this, because it is the only way to withdraw a mistaken replacement.
-async fn warn_of_pending_key(chain: &ChainClient, account: &AccountId) {
+async fn warn_of_pending_key_replacement(chain: &ChainClient, account: &AccountId) {
     const RISK: &str = "if this decision takes effect before that, the old key can pay again, \
                         and can cancel the recovery";
 
@@ -277,7 +277,7 @@ async fn run_staff_command(
             };
 
             let act = Act::Delegate {
-                account: account.checked(chain).await?,
+                account: account.checked_account_id(chain).await?,
                 right,
                 daily_limit,
             };
@@ -291,7 +291,7 @@ async fn run_staff_command(
                 context,
                 chain,
                 Act::Dismiss {
-                    account: account.checked(chain).await?,
+                    account: account.checked_account_id(chain).await?,
                 }
                 .body(),
                 &args,
@@ -326,7 +326,7 @@ async fn run_staff_command(
                 let used = if staff.day == today { staff.used } else { 0 };
                 vec![
                     staff.account.address(),
-                    name_of(staff.right),
+                    variant_name(staff.right),
                     show(staff.daily_limit),
                     show(used),
                 ]

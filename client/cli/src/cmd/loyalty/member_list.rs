@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::merchant::parse_member;
+use super::merchant::parse_member_number;
 use crate::cmd::chain::prelude::*;
 
 /// Maps each customer's member number to the receipt reference of one sale to that customer, if the
@@ -40,7 +40,7 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<MemberNumbers, Stri
             continue;
         };
 
-        let number = parse_member(&number).map_err(|why| format!("{line:?}: {why}"))?;
+        let number = parse_member_number(&number).map_err(|why| format!("{line:?}: {why}"))?;
         let is_full_width = number.contains(|digit| ('０'..='９').contains(&digit));
         let known_reference = numbers.entry(number.clone()).or_default();
         if reference.is_empty() {
@@ -69,7 +69,7 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<MemberNumbers, Stri
 
 /// Reads one member number per line. With `has_references`, each number may be followed by the
 /// reference of a sale.
-pub(super) fn read_numbers(file: &Path, has_references: bool) -> Outcome<MemberNumbers> {
+pub(super) fn read_member_numbers(file: &Path, has_references: bool) -> Outcome<MemberNumbers> {
     let text = wmall_runtime::text::read(file)
         .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
 

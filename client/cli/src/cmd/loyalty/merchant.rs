@@ -9,12 +9,12 @@ use crate::cmd::chain::prelude::*;
 
 /// A merchant on the command line: the symbol of its points, or its address, id or key file.
 #[derive(Debug, Clone)]
-pub(crate) enum MerchantOf {
+pub(crate) enum MerchantArg {
     Symbol(String),
     Account(AccountArg),
 }
 
-impl std::str::FromStr for MerchantOf {
+impl std::str::FromStr for MerchantArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -24,7 +24,7 @@ impl std::str::FromStr for MerchantOf {
     }
 }
 
-impl MerchantOf {
+impl MerchantArg {
     pub(crate) async fn account(&self, chain: &ChainClient) -> Outcome<AccountId> {
         match self {
             Self::Symbol(symbol) => Ok(chain.merchant_by_symbol(symbol).await?),
@@ -38,9 +38,9 @@ impl MerchantOf {
 }
 
 /// Returns the named merchant, or else the key's own account.
-pub(crate) async fn merchant_of(
+pub(crate) async fn resolve_merchant_account(
     chain: &ChainClient,
-    named: Option<&MerchantOf>,
+    named: Option<&MerchantArg>,
     key: Option<&KeyFile>,
 ) -> Outcome<AccountId> {
     match (named, key) {
@@ -53,13 +53,13 @@ pub(crate) async fn merchant_of(
     }
 }
 
-/// Returns the points program of the merchant that [`merchant_of`] selects.
-pub(crate) async fn program_of(
+/// Returns the points program of the merchant that [`resolve_merchant_account`] selects.
+pub(crate) async fn resolve_points_program(
     chain: &ChainClient,
-    named: Option<&MerchantOf>,
+    named: Option<&MerchantArg>,
     key: Option<&KeyFile>,
 ) -> Outcome<Program> {
-    chain.points(&merchant_of(chain, named, key).await?).await.map_err(|error| match Failure::from(error) {
+    chain.points(&resolve_merchant_account(chain, named, key).await?).await.map_err(|error| match Failure::from(error) {
         failure if failure.code() == "not_found" => {
             failure.hint("staff and customers name the merchant with --merchant; a merchant starts with `wmall points create`")
         }
@@ -72,7 +72,7 @@ pub(crate) async fn program_of(
 pub(crate) struct MerchantActionArgs {
     /// Symbol of the merchant's points, or its address. [default: the account of --key]
     #[arg(long, env = "WMALL_MERCHANT")]
-    merchant: Option<MerchantOf>,
+    merchant: Option<MerchantArg>,
     #[command(flatten)]
     pub(crate) execute: ExecuteArgs,
 }
@@ -83,11 +83,11 @@ impl MerchantActionArgs {
     }
 
     pub(crate) async fn merchant(&self, chain: &ChainClient) -> Outcome<AccountId> {
-        merchant_of(chain, self.merchant.as_ref(), Some(&self.key()?)).await
+        resolve_merchant_account(chain, self.merchant.as_ref(), Some(&self.key()?)).await
     }
 
     pub(crate) async fn program(&self, chain: &ChainClient) -> Outcome<Program> {
-        program_of(chain, self.merchant.as_ref(), Some(&self.key()?)).await
+        resolve_points_program(chain, self.merchant.as_ref(), Some(&self.key()?)).await
     }
 }
 
@@ -133,7 +133,7 @@ impl SecretArgs {
     }
 }
 
-pub(crate) fn parse_member(text: &str) -> Result<String, String> {
+pub(crate) fn parse_member_number(text: &str) -> Result<String, String> {
     Ok(wmall_till::member_number(text)?
         .ok_or("this stands for no member")?
         .into())

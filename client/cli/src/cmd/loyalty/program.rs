@@ -10,7 +10,7 @@ use wmall_chain_runtime::settlement::obstacle;
 
 use super::connector::{self, ConnectorCommand};
 use super::customers::{self, CustomerCommand};
-use super::merchant::{MerchantOf, SecretArgs, format_point};
+use super::merchant::{MerchantArg, SecretArgs, format_point};
 use super::till::{self, ImportArgs};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
@@ -39,7 +39,7 @@ pub(crate) enum PointsCommand {
     #[command(after_help = "wmall points show TEA")]
     Show {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
     #[command(flatten)]
     Customer(CustomerCommand),
@@ -197,7 +197,7 @@ impl MerchantPoints {
         let rate = self.rate.as_ref().map_or("-".into(), |rate| {
             rate.price.clone() + if self.is_stale { " (stale)" } else { "" }
         });
-        let mode = self.mode.map_or("-".into(), name_of);
+        let mode = self.mode.map_or("-".into(), variant_name);
         let awards = if self.blocked.is_some() {
             "blocked"
         } else {
@@ -249,7 +249,7 @@ impl MerchantPoints {
                     .as_ref()
                     .map(|rate| format!("{} POINT from {}", rate.price, time(rate.from_ms))),
             ),
-            ("fee mode", self.mode.map(name_of)),
+            ("fee mode", self.mode.map(variant_name)),
             (
                 "pending",
                 self.liability
@@ -283,7 +283,7 @@ impl MerchantPoints {
             ("no awards", self.blocked.clone()),
         ];
 
-        fields(
+        format_fields(
             all.into_iter()
                 .filter_map(|(name, value)| Some((name, value?))),
         )
@@ -301,7 +301,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
     };
 
     let columns = &["symbol", "merchant", "rate", "fee mode", "supply", "awards"];
-    Listing::new(context.format, columns)
+    PagedListing::new(context.format, columns)
         .print_all_by_id(
             fetch,
             |shown: &MerchantPoints| shown.asset.into(),
@@ -348,10 +348,10 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
             .await
         }
         PointsCommand::RefundBill(args) => {
-            super::bill::refund(context, &context.chain()?, args).await
+            super::bill::refund_bill(context, &context.chain()?, args).await
         }
         PointsCommand::RotateSecret(args) => {
-            super::secret::rotate(context, &context.chain()?, args).await
+            super::secret::rotate_member_secret(context, &context.chain()?, args).await
         }
         PointsCommand::Ls => list(context, &context.chain()?).await,
         PointsCommand::Show { merchant } => {
@@ -377,7 +377,7 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
                 .save(&out)
                 .map_err(|e| Failure::local("cannot save the secret", &e))?;
 
-            context.confirm(format!("created {}", out.display()));
+            context.print_notice(format!("created {}", out.display()));
             Ok(())
         }
     }

@@ -6,7 +6,7 @@ use wmall_chain_runtime::reserve::{Act, Backing, Gateway, Valued, Withdrawal};
 use wmall_client::Trade;
 
 use super::exchange::TradeArgs;
-use super::merchant::{MerchantOf, format_point, parse_percent, parse_point};
+use super::merchant::{MerchantArg, format_point, parse_percent, parse_point};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
 
@@ -43,7 +43,7 @@ pub(crate) enum ReserveCommand {
     )]
     List {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         /// The most POINT that can be outstanding against these points.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
         ceiling: u64,
@@ -115,7 +115,7 @@ pub(crate) enum ReserveCommand {
     #[command(after_help = "wmall reserve mint --key alice.key TEA --points 1000")]
     Mint {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         #[command(flatten)]
         trade: TradeArgs,
     },
@@ -123,7 +123,7 @@ pub(crate) enum ReserveCommand {
     #[command(after_help = "wmall reserve redeem --key alice.key TEA --points 1000")]
     Redeem {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         #[command(flatten)]
         trade: TradeArgs,
     },
@@ -176,7 +176,7 @@ pub(crate) enum ReserveCommand {
     #[command(after_help = "wmall reserve liquidate TEA --key shop.key")]
     Liquidate {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -186,7 +186,7 @@ pub(crate) enum ReserveCommand {
     )]
     WriteOff {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         /// The most POINT to burn.
         #[arg(long, value_parser = parse_point)]
         amount: u64,
@@ -198,7 +198,7 @@ pub(crate) enum ReserveCommand {
     },
 }
 
-fn describe(backing: &Backing, labels: &AssetLabels) -> String {
+fn describe_backing(backing: &Backing, labels: &AssetLabels) -> String {
     let gateway = |gateway: &Gateway| {
         vec![
             gateway.account.address(),
@@ -214,7 +214,7 @@ fn describe(backing: &Backing, labels: &AssetLabels) -> String {
             "covered"
         };
         vec![
-            labels.show(listing.asset, listing.points),
+            labels.format_amount(listing.asset, listing.points),
             format_point(*value),
             format_point(listing.minted),
             format_point(listing.ceiling),
@@ -230,7 +230,7 @@ fn describe(backing: &Backing, labels: &AssetLabels) -> String {
     ];
     format!(
         "{}\n{}\n\n{}",
-        fields(totals.map(|(name, units)| (name, format!("{} POINT", format_point(units))))),
+        format_fields(totals.map(|(name, units)| (name, format!("{} POINT", format_point(units))))),
         table(
             &["gateway", "attested", "being withdrawn"],
             backing.gateways.iter().map(gateway)
@@ -281,7 +281,7 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
                     gateway.account.address()
                 )
             };
-            describe(&shown.backing, &labels)
+            describe_backing(&shown.backing, &labels)
                 + &String::from_iter(shown.unreachable.iter().map(warning))
         },
     )
@@ -325,7 +325,7 @@ async fn list_withdrawals(
     };
 
     let columns = &["id", "amount", "fee", "deadline", "reference", "holder"];
-    Listing::new(context.format, columns)
+    PagedListing::new(context.format, columns)
         .print_all_by_id(fetch, |open: &Withdrawal| open.id, row)
         .await
 }
@@ -340,7 +340,8 @@ pub(crate) async fn run(
             return show(context, chain).await;
         }
         ReserveCommand::Open { symbol, out } => {
-            return propose(context, chain, Act::Open { symbol }.body(), &out).await;
+            return draft_and_save_decision(context, chain, Act::Open { symbol }.body(), &out)
+                .await;
         }
         ReserveCommand::List {
             merchant,
@@ -353,7 +354,7 @@ pub(crate) async fn run(
                 ceiling,
                 haircut_bps: haircut,
             };
-            return propose(context, chain, act.body(), &out).await;
+            return draft_and_save_decision(context, chain, act.body(), &out).await;
         }
         ReserveCommand::Withdrawals { gateway, holder } => {
             return list_withdrawals(context, chain, gateway, holder).await;
@@ -368,7 +369,7 @@ pub(crate) async fn run(
                 },
         } => (
             Act::Attest {
-                to: account.checked(chain).await?,
+                to: account.checked_account_id(chain).await?,
                 units: amount,
                 reference,
             },
@@ -409,7 +410,7 @@ pub(crate) async fn run(
             amount,
             out,
         } => {
-            return propose(
+            return draft_and_save_decision(
                 context,
                 chain,
                 Act::Correct {
@@ -428,7 +429,7 @@ pub(crate) async fn run(
             amount,
             out,
         } => {
-            return propose(
+            return draft_and_save_decision(
                 context,
                 chain,
                 Act::Move {

@@ -12,7 +12,7 @@ use wmall_chain_runtime::points::{
 use wmall_chain_runtime::queries;
 use wmall_client::{ChainError, PlanError};
 
-use super::member_list::read_numbers;
+use super::member_list::read_member_numbers;
 use super::merchant::SecretArgs;
 use crate::cmd::chain::prelude::*;
 
@@ -47,7 +47,7 @@ async fn ran_on_this_chain(chain: &ChainClient, transaction: Hex, height: u64) -
 }
 
 /// Returns the height at which the merchant's current secret came into force on this chain.
-async fn rotation_height(chain: &ChainClient, merchant: &AccountId) -> Outcome<Option<u64>> {
+async fn secret_rotation_height(chain: &ChainClient, merchant: &AccountId) -> Outcome<Option<u64>> {
     let query = queries::SecretRotation {
         merchant: *merchant,
     };
@@ -135,9 +135,13 @@ async fn move_cards(
     Err(PlanError::Rejected(rejection).into())
 }
 
-pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateArgs) -> Outcome {
+pub(super) async fn rotate_member_secret(
+    context: &Context,
+    chain: &ChainClient,
+    args: RotateArgs,
+) -> Outcome {
     let key = load_key_file(&args.sign.key)?;
-    let numbers = read_numbers(&args.members, args.lost_secret)?;
+    let numbers = read_member_numbers(&args.members, args.lost_secret)?;
     let program = chain.points(&key.account()).await?;
 
     let failed = |error: &dyn std::error::Error| {
@@ -174,7 +178,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
 
     let rotation = match old_secret {
         None if new_secret.fingerprint() == program.fingerprint => {
-            rotation_height(chain, &key.account()).await?
+            secret_rotation_height(chain, &key.account()).await?
         }
         _ => None,
     };
@@ -231,7 +235,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         let rest = rest.map(|rest| {
             format!(". {rest}. Add a sale of each further customer, and run the command again")
         });
-        context.confirm(format!(
+        context.print_notice(format!(
             "the cards of {} sales are under their numbers; pass {} as --member-secret from now on{}",
             moves.len(),
             args.out.display(),
@@ -247,7 +251,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         ));
     }
 
-    context.confirm(format!(
+    context.print_notice(format!(
         "moved {} member numbers; pass {} as --member-secret from now on. Keep the old secret: you need it to move a number that the \
          file lacks",
         moves.len(),

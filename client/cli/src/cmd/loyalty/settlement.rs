@@ -8,7 +8,7 @@ use wmall_chain_runtime::settlement::{Act, Deposit, Statement};
 use wmall_client::StatementProof;
 use wmall_ledger::{decode, encode};
 
-use super::merchant::{MerchantActionArgs, MerchantOf, parse_point};
+use super::merchant::{MerchantActionArgs, MerchantArg, parse_point};
 use super::statement::ShownSettlement;
 use crate::cmd::chain::prelude::*;
 
@@ -39,13 +39,13 @@ pub(crate) enum SettlementCommand {
     #[command(after_help = "wmall settlement ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
     /// Show a statement, verified by a proof.
     #[command(after_help = "wmall settlement show TEA --period 1")]
     Show {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         /// Number of the period. [default: the open one]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         period: Option<u32>,
@@ -54,7 +54,7 @@ pub(crate) enum SettlementCommand {
     #[command(after_help = "wmall settlement export TEA --period 1 -O march.csv")]
     Export {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         /// Number of the period. [default: the last closed one]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         period: Option<u32>,
@@ -95,7 +95,7 @@ pub(crate) enum SettlementCommand {
     )]
     Rule {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         /// Number of the period.
         #[arg(long, value_name = "N")]
         period: u32,
@@ -114,7 +114,7 @@ pub(crate) enum SettlementCommand {
 /// yet.
 async fn member_and_deposit(
     chain: &ChainClient,
-    merchant: &MerchantOf,
+    merchant: &MerchantArg,
 ) -> Outcome<(Member, Deposit)> {
     let member = chain.member(&merchant.account(chain).await?).await?;
     let missing = || {
@@ -125,10 +125,10 @@ async fn member_and_deposit(
     Ok((member, deposit))
 }
 
-async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
+async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantArg) -> Outcome {
     let (member, deposit) = member_and_deposit(chain, merchant).await?;
 
-    let mut listing = Listing::new(context.format, ShownSettlement::COLUMNS);
+    let mut listing = PagedListing::new(context.format, ShownSettlement::COLUMNS);
     let mut from = 1;
     while from < deposit.open.number {
         let query = queries::Statements {
@@ -138,14 +138,14 @@ async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
         let mut page: Vec<Statement> = chain.run_query(query).await?;
         page.retain(|statement| (from..deposit.open.number).contains(&statement.period.number));
 
-        listing.page(
+        listing.print_page(
             &Vec::from_iter(page.iter().map(ShownSettlement::from)),
             ShownSettlement::row,
         )?;
         from = page.last().map_or(u32::MAX, |last| last.period.number + 1);
     }
 
-    listing.page(
+    listing.print_page(
         &[ShownSettlement::from(&deposit.open)],
         ShownSettlement::row,
     )?;
@@ -181,7 +181,7 @@ fn render(file: &Path, shown: &ShownSettlement) -> Outcome<Vec<u8>> {
 async fn export(
     context: &Context,
     chain: &ChainClient,
-    merchant: &MerchantOf,
+    merchant: &MerchantArg,
     period: Option<u32>,
     with_points: bool,
     out: &Path,
@@ -217,7 +217,7 @@ async fn export(
         )));
     }
 
-    replace(
+    replace_file_atomically(
         &proof_path(out),
         &[
             PROOF_MAGIC,
@@ -226,9 +226,9 @@ async fn export(
         ]
         .concat(),
     )?;
-    replace(out, &content)?;
+    replace_file_atomically(out, &content)?;
 
-    context.confirm(format!(
+    context.print_notice(format!(
         "saved statement {period} in {}, and its proof in {}",
         out.display(),
         proof_path(out).display()
@@ -288,7 +288,7 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
         )));
     }
 
-    context.confirm(format!("verified: the statement is as of block {height}"));
+    context.print_notice(format!("verified: the statement is as of block {height}"));
     context.format.print(&shown, ShownSettlement::describe)
 }
 

@@ -129,11 +129,11 @@ impl ShownSettlement {
     }
 
     /// Returns the item, count and amount of each row of figures.
-    fn figures(&self) -> impl Iterator<Item = Vec<String>> {
+    fn amount_rows(&self) -> impl Iterator<Item = Vec<String>> {
         let total = |item: &str, amount: &String| vec![item.into(), String::new(), amount.clone()];
         let lines = self.lines.iter().map(|line| {
             vec![
-                name_of(line.kind),
+                variant_name(line.kind),
                 line.count.to_string(),
                 line.amount.clone(),
             ]
@@ -151,7 +151,7 @@ impl ShownSettlement {
             .chain(self.liability_rows())
     }
 
-    fn notes(&self) -> impl Iterator<Item = (&'static str, String)> {
+    fn status_fields(&self) -> impl Iterator<Item = (&'static str, String)> {
         let all = [
             ("state", Some(self.state.into())),
             ("due", self.pay_at_ms.map(time)),
@@ -180,9 +180,9 @@ impl ShownSettlement {
             ),
         ];
 
-        fields(head.into_iter().chain(self.notes()))
+        format_fields(head.into_iter().chain(self.status_fields()))
             + "\n"
-            + &table(&["item", "count", "point"], self.figures())
+            + &table(&["item", "count", "point"], self.amount_rows())
     }
 
     pub(crate) fn csv(&self) -> std::io::Result<Vec<u8>> {
@@ -199,10 +199,10 @@ impl ShownSettlement {
             time(self.until_ms),
         ];
         let figures = self
-            .figures()
+            .amount_rows()
             .map(|row| [row, vec![String::new()]].concat());
         for row in figures.chain(
-            self.notes()
+            self.status_fields()
                 .map(|(item, text)| vec![item.into(), String::new(), String::new(), inert(&text)]),
         ) {
             out.write_record(common_cells.iter().chain(&row))?;

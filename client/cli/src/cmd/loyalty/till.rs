@@ -9,7 +9,7 @@ use wmall_till::{
     Profile, Till, TillError, Totals,
 };
 
-use super::merchant::{MerchantOf, SecretArgs, program_of};
+use super::merchant::{MerchantArg, SecretArgs, resolve_points_program};
 use crate::cmd::chain::prelude::*;
 
 const RETRY_HINT: &str = "run the same command again; rows that are recorded will not count twice";
@@ -72,13 +72,13 @@ pub(crate) struct TillArgs {
     key: Option<PathBuf>,
     /// Symbol of the merchant's points, or its address. [default: the account of --key]
     #[arg(long, env = "WMALL_MERCHANT")]
-    merchant: Option<MerchantOf>,
+    merchant: Option<MerchantArg>,
     #[command(flatten)]
     secret: SecretArgs,
 }
 
 impl TillArgs {
-    pub(super) async fn till(&self, context: &Context) -> Outcome<Till> {
+    pub(super) async fn open_till(&self, context: &Context) -> Outcome<Till> {
         let missing = || {
             Failure::usage("no key is given")
                 .hint("add --key with the key file of the merchant or its till")
@@ -86,7 +86,7 @@ impl TillArgs {
         let key = load_key_file(self.key.as_deref().ok_or_else(missing)?)?;
 
         let chain = context.chain()?;
-        let program = program_of(&chain, self.merchant.as_ref(), Some(&key)).await?;
+        let program = resolve_points_program(&chain, self.merchant.as_ref(), Some(&key)).await?;
         Ok(Till {
             secret: self.secret.load_verified(&program, Some(&key))?,
             chain: chain.into(),
@@ -174,7 +174,10 @@ impl Imported {
             Some((recorded, before)) => {
                 format!("recorded now: {recorded}; recorded before: {before}")
             }
-            None => format!("{}dry run: nothing was sent", preview(&self.findings)),
+            None => format!(
+                "{}dry run: nothing was sent",
+                describe_file_preview(&self.findings)
+            ),
         };
         let not_paid = self.not_paid;
         let ignored = if self.ignored_columns.is_empty() {
@@ -232,7 +235,7 @@ pub(crate) fn import_failure(file: &Path, error: TillError) -> Failure {
 }
 
 /// Describes how a file was parsed: its encoding and its first rows.
-pub(crate) fn preview(findings: &Findings) -> String {
+pub(crate) fn describe_file_preview(findings: &Findings) -> String {
     let rows = String::from_iter(findings.preview.iter().map(|row| format!("  {row}\n")));
     format!(
         "read as {}{}\n{rows}",
@@ -253,7 +256,7 @@ pub(crate) fn report_findings(context: &Context, file: &Path, findings: &Finding
         findings
             .warnings
             .iter()
-            .for_each(|warning| context.confirm(format!("warning: {warning}")));
+            .for_each(|warning| context.print_notice(format!("warning: {warning}")));
     }
 
     let Some(first) = bad.rows.first() else {
@@ -312,9 +315,9 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         && export.findings.bad_rows.count > 0
         && context.format != crate::format::Format::Json
     {
-        context.confirm(format!(
+        context.print_notice(format!(
             "{}ignored columns: {:?}",
-            preview(&export.findings),
+            describe_file_preview(&export.findings),
             export.ignored_columns
         ));
     }
@@ -325,7 +328,7 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     let totals = export.totals;
     let mut sent = None;
     if !args.dry_run {
-        let till = args.till.till(context).await?;
+        let till = args.till.open_till(context).await?;
         let bar = indicatif::ProgressBar::new(totals.awards + totals.reversals);
         if context.quiet {
             bar.set_draw_target(indicatif::ProgressDrawTarget::hidden());

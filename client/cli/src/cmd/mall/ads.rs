@@ -4,7 +4,7 @@ use wmall_chain_runtime::mall::{Act, Auction, Query, Target};
 
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::{format_wmall, parse_wmall};
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg};
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
@@ -45,7 +45,7 @@ pub(crate) enum AdsCommand {
     #[command(after_help = "wmall ads ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
 }
 

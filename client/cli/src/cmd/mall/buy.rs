@@ -5,17 +5,17 @@ use wmall_chain_runtime::mall::{Choices, Units};
 use wmall_client::{Checkout, PayWith};
 use wmall_mail::Mailbox;
 
-use super::message::{MailboxArgs, read_text};
+use super::message::{MailboxArgs, read_text_file};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::chain::transaction::check;
-use crate::cmd::loyalty::merchant::{MerchantOf, parse_point};
+use crate::cmd::chain::transaction::simulate_and_plan;
+use crate::cmd::loyalty::merchant::{MerchantArg, parse_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct PlaceArgs {
     /// The shop: the symbol of the merchant's points, or its address.
-    shop: MerchantOf,
+    shop: MerchantArg,
     /// What to buy. The quantity is 1 unless given.
-    #[arg(required = true, value_name = "SKU[=QUANTITY]", value_parser = parse_units)]
+    #[arg(required = true, value_name = "SKU[=QUANTITY]", value_parser = parse_sku_and_quantity)]
     lines: Vec<Units>,
     /// The most POINT to pay. [default: the total at the current prices]
     #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
@@ -59,7 +59,7 @@ pub(crate) struct PlaceArgs {
     execute: ExecuteArgs,
 }
 
-pub(super) fn parse_units(text: &str) -> Result<Units, String> {
+pub(super) fn parse_sku_and_quantity(text: &str) -> Result<Units, String> {
     let (sku, quantity) = text.rsplit_once('=').unwrap_or((text, "1"));
     let quantity = quantity
         .trim()
@@ -72,9 +72,9 @@ pub(super) fn parse_units(text: &str) -> Result<Units, String> {
     })
 }
 
-fn read_address(file: &Path) -> Outcome<String> {
+fn read_delivery_address(file: &Path) -> Outcome<String> {
     let hint = "--address takes a text file, so that the address stays out of the shell's history";
-    read_text(file).map_err(|failure| failure.hint(hint))
+    read_text_file(file).map_err(|failure| failure.hint(hint))
 }
 
 async fn parse_conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
@@ -82,7 +82,7 @@ async fn parse_conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
         .split_once('=')
         .ok_or_else(|| Failure::usage("write --convert SYMBOL=POINTS, such as TEA=500"))?;
     let program = symbol
-        .parse::<MerchantOf>()
+        .parse::<MerchantArg>()
         .map_err(Failure::usage)?
         .program(chain)
         .await?;
@@ -93,7 +93,11 @@ async fn parse_conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
     })
 }
 
-pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArgs) -> Outcome {
+pub(super) async fn place_order(
+    context: &Context,
+    chain: &ChainClient,
+    args: PlaceArgs,
+) -> Outcome {
     let buyer = args.execute.key()?.account();
     let shop = chain.shop(&args.shop.account(chain).await?).await?;
 
@@ -109,19 +113,19 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
         checkout.pay_with.push(parse_conversion(chain, text).await?);
     }
     if let Some(referrer) = args.referrer {
-        checkout.referrer = Some(referrer.checked(chain).await?);
+        checkout.referrer = Some(referrer.checked_account_id(chain).await?);
     }
 
     let mut order = chain.checkout(buyer, shop, checkout).await?;
     let sealed = match &args.address {
-        Some(file) if !order.is_repeat => order.deliver_to(&read_address(file)?)?,
+        Some(file) if !order.is_repeat => order.deliver_to(&read_delivery_address(file)?)?,
         _ => None,
     };
     let body = order.action().body();
 
     if let Some(sealed) = sealed {
         // Check the order first, so that a rejected order leaves no address in the store.
-        check(chain, body.clone(), &args.execute).await?;
+        simulate_and_plan(chain, body.clone(), &args.execute).await?;
         match &args.mailbox.url {
             Some(service) => {
                 Mailbox::new(service, chain, &args.execute.key()?)
@@ -132,9 +136,9 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
         }
     } else if !order.is_repeat && order.is_shipped() && !order.shop.terms.address_bucket.is_empty()
     {
-        context.confirm("warning: the shop delivers, but this order has no --address");
+        context.print_notice("warning: the shop delivers, but this order has no --address");
     } else if !order.is_repeat && !order.is_shipped() && args.address.is_some() {
-        context.confirm("note: a pick-up or a service needs no address, so yours is not sent");
+        context.print_notice("note: a pick-up or a service needs no address, so yours is not sent");
     }
 
     execute(context, chain, body, &args.execute).await

@@ -7,9 +7,9 @@ use wmall_proto::{BucketName, FileId};
 use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Findings, Updated};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantOf, format_point, merchant_of};
+use crate::cmd::loyalty::merchant::{MerchantArg, format_point, resolve_merchant_account};
 use crate::cmd::loyalty::till::{
-    FileFormatArgs, import_failure, open_input, preview, report_findings,
+    FileFormatArgs, describe_file_preview, import_failure, open_input, report_findings,
 };
 
 /// The maximum number of result pages that one search requests.
@@ -40,7 +40,7 @@ pub(crate) struct ImportArgs {
     key: Option<PathBuf>,
     /// Symbol of the merchant's points, or its address. [default: the account of --key]
     #[arg(long, env = "WMALL_MERCHANT")]
-    merchant: Option<MerchantOf>,
+    merchant: Option<MerchantArg>,
 }
 
 #[derive(Debug, Args)]
@@ -52,7 +52,7 @@ pub(crate) struct SearchArgs {
     category: Option<String>,
     /// Only products of this shop: the symbol of the merchant's points, or its address.
     #[arg(long)]
-    shop: Option<MerchantOf>,
+    shop: Option<MerchantArg>,
     /// Maximum number of products.
     #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
@@ -111,15 +111,15 @@ impl ImportedCatalogue {
         ];
 
         let preview = if self.products.is_none() {
-            preview(&self.findings)
+            describe_file_preview(&self.findings)
         } else {
             String::new()
         };
-        preview + &fields(all.into_iter().flatten())
+        preview + &format_fields(all.into_iter().flatten())
     }
 }
 
-pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
+pub(super) async fn import_catalogue(context: &Context, args: ImportArgs) -> Outcome {
     let failed = |error| import_failure(&args.file, error);
     let directory = args.file.parent().map(Path::to_path_buf);
     let read = Catalogue::inspect(
@@ -134,7 +134,7 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         && catalogue.findings.bad_rows.count > 0
         && context.format != crate::format::Format::Json
     {
-        context.confirm(preview(&catalogue.findings));
+        context.print_notice(describe_file_preview(&catalogue.findings));
     }
     report_findings(context, &args.file, &catalogue.findings)?;
 
@@ -142,7 +142,7 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     if let Some(key) = args.key.filter(|_| !args.dry_run) {
         let key = load_key_file(&key)?;
         let chain = context.chain()?;
-        let merchant = merchant_of(&chain, args.merchant.as_ref(), Some(&key)).await?;
+        let merchant = resolve_merchant_account(&chain, args.merchant.as_ref(), Some(&key)).await?;
         if chain.table_entry(&SHOPS, &merchant).await?.is_none() {
             let hint = "the merchant runs `wmall mall open`, and its staff add --merchant";
             return Err(
@@ -182,14 +182,18 @@ pub(super) fn format_rating(Ratings { count, stars }: Ratings) -> String {
     }
 }
 
-fn format_limit(variant: &OfferedVariant) -> String {
+fn format_purchase_limit(variant: &OfferedVariant) -> String {
     variant
         .limit
         .map(|limit| limit.to_string())
         .unwrap_or_default()
 }
 
-pub(super) async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
+pub(super) async fn list_products(
+    context: &Context,
+    chain: &ChainClient,
+    merchant: &MerchantArg,
+) -> Outcome {
     let all = chain.catalogue(merchant.account(chain).await?).await?;
     context.format.print(&all, |all| {
         let rows = all.iter().flat_map(
@@ -206,7 +210,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient, merchant: &Merc
                     [
                         &[product.id.to_string()][..],
                         &texts,
-                        &[format_point(variant.price), format_limit(variant)],
+                        &[format_point(variant.price), format_purchase_limit(variant)],
                         &counts,
                     ]
                     .concat()
@@ -232,7 +236,11 @@ pub(super) async fn list(context: &Context, chain: &ChainClient, merchant: &Merc
     })
 }
 
-pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchArgs) -> Outcome {
+pub(super) async fn search_products(
+    context: &Context,
+    chain: &ChainClient,
+    args: SearchArgs,
+) -> Outcome {
     let merchant = match &args.shop {
         Some(shop) => Some(shop.account(chain).await?),
         None => None,
@@ -256,7 +264,7 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
     }
 
     if all.len() > args.limit.into() || search.from.is_some() {
-        context.confirm("more products may match; add words, or raise --limit");
+        context.print_notice("more products may match; add words, or raise --limit");
     }
     all.truncate(args.limit.into());
     context.format.print(&all, |all| offers_table(all))
@@ -403,13 +411,13 @@ pub(super) async fn show_product(context: &Context, chain: &ChainClient, id: u32
                     printable(&one.name),
                     format_point(one.price),
                     one.available.to_string(),
-                    format_limit(one),
+                    format_purchase_limit(one),
                     pricing.map(pricing_note).unwrap_or_default(),
                 ]
             };
             format!(
                 "{}\n{}",
-                fields(all),
+                format_fields(all),
                 table(
                     &["sku", "variant", "price", "available", "limit", "note"],
                     variants.iter().zip(pricing).map(row)

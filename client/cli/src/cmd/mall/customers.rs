@@ -3,7 +3,7 @@
 use wmall_chain_runtime::mall::{Act, CreditRating, Query, ShopCustomer};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct CustomerArgs {
@@ -19,7 +19,7 @@ pub(crate) enum CustomerCommand {
     #[command(after_help = "wmall mall customer ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
     /// Reject a customer's new orders. Open orders continue.
     #[command(after_help = "wmall mall customer block $ACCOUNT --key shop.key")]
@@ -34,7 +34,7 @@ pub(crate) enum CustomerCommand {
 pub(crate) struct RatingArgs {
     /// The rating of this shop: the symbol of the merchant's points, or its address.
     #[arg(long)]
-    shop: Option<MerchantOf>,
+    shop: Option<MerchantArg>,
     /// The rating of this buyer: its address, id or key file.
     #[arg(long, value_name = "ACCOUNT", value_parser = parse_account)]
     buyer: Option<AccountArg>,
@@ -64,7 +64,7 @@ pub(super) async fn show_rating(
                 ("covered periods", found.covered_periods),
                 ("short periods", found.short_periods),
             ];
-            fields(
+            format_fields(
                 all.into_iter()
                     .take(field_count)
                     .map(|(name, count)| (name, count.to_string())),
@@ -102,7 +102,7 @@ pub(super) async fn run(
                 ]
             };
 
-            return Listing::new(
+            return PagedListing::new(
                 context.format,
                 &[
                     "customer",

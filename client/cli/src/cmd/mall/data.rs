@@ -9,7 +9,7 @@ use wmall_data::{
 use super::catalogue::{fetch_offer, offers_table};
 use super::providers::{self, ProviderCommand};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantOf, format_point};
+use crate::cmd::loyalty::merchant::{MerchantArg, format_point};
 use crate::cmd::parse::parse_bucket;
 
 #[derive(Debug, Args)]
@@ -20,7 +20,7 @@ pub(crate) struct ExportArgs {
     account: Option<AccountArg>,
     /// Likewise for a merchant: the symbol of its points, or its address.
     #[arg(long, group = "scope")]
-    shop: Option<MerchantOf>,
+    shop: Option<MerchantArg>,
     /// All blocks and shops. This needs an auditor's token.
     #[arg(long, group = "scope")]
     all: bool,
@@ -38,7 +38,7 @@ pub(crate) struct ExportArgs {
 #[derive(Debug, Args)]
 pub(crate) struct ShopArgs {
     /// Symbol of the merchant's points, or its address.
-    merchant: MerchantOf,
+    merchant: MerchantArg,
 }
 
 #[derive(Debug, Subcommand)]
@@ -58,7 +58,7 @@ pub(crate) enum DataCommand {
         #[command(flatten)]
         shop: ShopArgs,
         /// Only this segment.
-        #[arg(long, value_parser = parse_choice::<Segment>)]
+        #[arg(long, value_parser = parse_enum_variant::<Segment>)]
         segment: Option<Segment>,
     },
     /// Show how many customers of each first month ordered again in the later months.
@@ -108,7 +108,7 @@ fn gap_warning(gap: &ExportGap) -> String {
     )
 }
 
-async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Outcome {
+async fn export_tables(context: &Context, chain: &ChainClient, args: ExportArgs) -> Outcome {
     let scope = match (args.account, args.shop) {
         (Some(account), _) => Scope::Account(account_id_of(account)?),
         (_, Some(shop)) => Scope::Account(shop.account(chain).await?),
@@ -180,7 +180,7 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
 /// Unwraps the result of an analysis, and warns if older activity was left out of it.
 fn warn_if_truncated<T>(context: &Context, Recent { result, cut_ms, .. }: Recent<T>) -> T {
     if let Some(at_ms) = cut_ms {
-        context.confirm(format!(
+        context.print_notice(format!(
             "warning: the activity before {} is left out, because there is too much or the validator's index is short",
             time(at_ms)
         ));
@@ -188,7 +188,7 @@ fn warn_if_truncated<T>(context: &Context, Recent { result, cut_ms, .. }: Recent
     result
 }
 
-async fn forecast(context: &Context, insights: Insights<'_>) -> Outcome {
+async fn show_redemption_forecast(context: &Context, insights: Insights<'_>) -> Outcome {
     let decimals = insights.chain.points(&insights.merchant).await?.decimals;
 
     context.format.print(
@@ -217,7 +217,7 @@ async fn forecast(context: &Context, insights: Insights<'_>) -> Outcome {
     )
 }
 
-async fn alerts(context: &Context, insights: Insights<'_>) -> Outcome {
+async fn list_alerts(context: &Context, insights: Insights<'_>) -> Outcome {
     let all = warn_if_truncated(context, insights.alerts().await?);
     let decimals = match insights.chain.points(&insights.merchant).await {
         Err(ChainError::NotFound(_)) => 0,
@@ -229,7 +229,7 @@ async fn alerts(context: &Context, insights: Insights<'_>) -> Outcome {
             .map(|units| show_amount(units, alert.kind.decimals(decimals)));
         vec![
             format!("{:.10}", time(alert.day_ms)),
-            name_of(alert.kind),
+            variant_name(alert.kind),
             alert.account.address(),
             value,
             usual,
@@ -258,12 +258,12 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
     };
 
     match command {
-        DataCommand::Export(args) => export(context, chain, args).await,
+        DataCommand::Export(args) => export_tables(context, chain, args).await,
         DataCommand::Segments(shop) => {
             let all = wmall_data::segments(&wmall_data::scores(&purchases(shop).await?, now_ms()));
             let row = |one: &SegmentTotal| {
                 vec![
-                    name_of(one.segment),
+                    variant_name(one.segment),
                     one.customers.to_string(),
                     one.orders.to_string(),
                     format_point(one.spent),
@@ -289,7 +289,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                     one.orders.to_string(),
                     format_point(one.spent),
                     scores,
-                    name_of(one.segment),
+                    variant_name(one.segment),
                 ]
             };
 
@@ -322,13 +322,19 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
             &warn_if_truncated(context, insights_for(shop).await?.funnel(days).await?),
             |funnel| {
                 let rows = funnel.rows().map(|(state, orders, percent)| {
-                    vec![name_of(state), orders.to_string(), format!("{percent}%")]
+                    vec![
+                        variant_name(state),
+                        orders.to_string(),
+                        format!("{percent}%"),
+                    ]
                 });
                 table(&["reached", "orders", "share"], rows)
             },
         ),
-        DataCommand::Forecast(shop) => forecast(context, insights_for(shop).await?).await,
-        DataCommand::Alerts(shop) => alerts(context, insights_for(shop).await?).await,
+        DataCommand::Forecast(shop) => {
+            show_redemption_forecast(context, insights_for(shop).await?).await
+        }
+        DataCommand::Alerts(shop) => list_alerts(context, insights_for(shop).await?).await,
         DataCommand::Together { product } => {
             let merchant = fetch_offer(chain, product).await?.product.merchant;
 

@@ -4,7 +4,7 @@ use wmall_chain_runtime::mall::{Act, LocalStock, MAX_BATCH, Movement, Query, Sto
 
 use super::policy::format_location;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg};
 
 #[derive(Debug, Args)]
 pub(crate) struct MovementArgs {
@@ -57,7 +57,7 @@ pub(crate) enum InventoryCommand {
     #[command(after_help = "wmall mall inventory ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
 
         /// Only these variants.
         skus: Vec<String>,
@@ -66,11 +66,11 @@ pub(crate) enum InventoryCommand {
     #[command(after_help = "wmall mall inventory records TEA")]
     Records {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
 }
 
-async fn list(
+async fn list_stock(
     context: &Context,
     chain: &ChainClient,
     merchant: AccountId,
@@ -86,7 +86,7 @@ async fn list(
         );
     }
 
-    let mut listing = Listing::new(
+    let mut listing = PagedListing::new(
         context.format,
         &["sku", "location", "available", "reserved", "sold"],
     );
@@ -98,7 +98,7 @@ async fn list(
             })
             .await?;
 
-        listing.page(
+        listing.print_page(
             &page,
             |LocalStock {
                  sku,
@@ -118,12 +118,12 @@ async fn list(
     listing.end()
 }
 
-fn row(record: &StockRecord) -> Vec<String> {
+fn stock_record_row(record: &StockRecord) -> Vec<String> {
     const MAX_SHOWN_LINES: usize = 8;
 
     let kind = match &record.movement {
         Movement::MoveTo(to) => format!("move to {}", format_location(to)),
-        other => name_of(other),
+        other => variant_name(other),
     };
     let lines = record.lines.iter().take(MAX_SHOWN_LINES).map(|line| {
         format!(
@@ -172,7 +172,7 @@ pub(super) async fn run(
         InventoryCommand::WriteOff(args) => (Movement::WriteOff, args),
         InventoryCommand::Move { to, args } => (Movement::MoveTo(to), args),
         InventoryCommand::Ls { merchant, skus } => {
-            return list(context, chain, merchant.account(chain).await?, skus).await;
+            return list_stock(context, chain, merchant.account(chain).await?, skus).await;
         }
         InventoryCommand::Records { merchant } => {
             let merchant = merchant.account(chain).await?;
@@ -185,11 +185,11 @@ pub(super) async fn run(
                     .await?)
             };
 
-            return Listing::new(
+            return PagedListing::new(
                 context.format,
                 &["time", "kind", "location", "reference", "by", "units"],
             )
-            .print_all_by_cursor(fetch, row)
+            .print_all_by_cursor(fetch, stock_record_row)
             .await;
         }
     };

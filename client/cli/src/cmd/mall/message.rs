@@ -5,7 +5,7 @@ use wmall_mail::{Letter, Letters, MAX_TEXT, Mailbox, Relation, ServiceUrl, Threa
 
 use crate::cmd::chain::prelude::*;
 use crate::cmd::files::read_at_most;
-use crate::cmd::loyalty::merchant::{MerchantOf, merchant_of};
+use crate::cmd::loyalty::merchant::{MerchantArg, resolve_merchant_account};
 
 #[derive(Debug, Args)]
 pub(crate) struct MailboxArgs {
@@ -15,7 +15,7 @@ pub(crate) struct MailboxArgs {
 }
 
 impl MailboxArgs {
-    pub(crate) fn required(&self) -> Outcome<&ServiceUrl> {
+    pub(crate) fn require_url(&self) -> Outcome<&ServiceUrl> {
         self.url.as_ref().ok_or_else(|| {
             Failure::usage("this needs the explorer's URL")
                 .hint("pass --mailbox, or set WMALL_MAILBOX")
@@ -24,7 +24,7 @@ impl MailboxArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct OwnerArgs {
+pub(crate) struct MailboxOwnerArgs {
     #[command(flatten)]
     mailbox: MailboxArgs,
     #[command(flatten)]
@@ -35,7 +35,7 @@ pub(crate) struct OwnerArgs {
 pub(crate) struct StaffArgs {
     /// As staff, use the threads of this shop's orders: the symbol of its points, or its address.
     #[arg(long, env = "WMALL_MERCHANT")]
-    merchant: Option<MerchantOf>,
+    merchant: Option<MerchantArg>,
     /// File from `wmall mall secret`, with which staff read those threads. Repeat it for earlier secrets.
     #[arg(long, value_name = "FILE", env = "WMALL_ADDRESS_SECRET")]
     address_secret: Vec<PathBuf>,
@@ -64,16 +64,16 @@ impl StaffArgs {
             });
         }
 
-        merchant_of(chain, self.merchant.as_ref(), Some(key)).await
+        resolve_merchant_account(chain, self.merchant.as_ref(), Some(key)).await
     }
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RelationArgs {
     /// An address, or the symbol of a merchant's points.
-    account: MerchantOf,
+    account: MerchantArg,
     #[command(flatten)]
-    owner: OwnerArgs,
+    owner: MailboxOwnerArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -92,19 +92,19 @@ pub(crate) enum MessageCommand {
         file: Option<PathBuf>,
         /// The recipient: an address, or the symbol of a merchant's points.
         #[arg(long, value_name = "ACCOUNT", required_unless_present = "order")]
-        to: Option<MerchantOf>,
+        to: Option<MerchantArg>,
         /// Write to the other party of this order, in its thread.
         #[arg(long, conflicts_with = "to")]
         order: Option<u64>,
         #[command(flatten)]
-        owner: OwnerArgs,
+        owner: MailboxOwnerArgs,
     },
     /// Read your messages, newest first.
     #[command(after_help = "wmall message ls --order 7 --key alice.key")]
     Ls {
         /// Only the thread with this account, outside any order.
         #[arg(long, value_name = "ACCOUNT")]
-        with: Option<MerchantOf>,
+        with: Option<MerchantArg>,
         /// Only the thread of this order.
         #[arg(long, conflicts_with = "with")]
         order: Option<u64>,
@@ -114,7 +114,7 @@ pub(crate) enum MessageCommand {
         #[command(flatten)]
         staff: StaffArgs,
         #[command(flatten)]
-        owner: OwnerArgs,
+        owner: MailboxOwnerArgs,
     },
     /// Let an arbiter read the messages that a disputed order has so far.
     #[command(after_help = "wmall message disclose 7 --arbiter $ACCOUNT --key alice.key")]
@@ -127,7 +127,7 @@ pub(crate) enum MessageCommand {
         #[command(flatten)]
         staff: StaffArgs,
         #[command(flatten)]
-        owner: OwnerArgs,
+        owner: MailboxOwnerArgs,
     },
     /// Let a shop or another account write to you.
     #[command(after_help = "wmall message follow TEA --key alice.key")]
@@ -140,10 +140,10 @@ pub(crate) enum MessageCommand {
     Reset(RelationArgs),
     /// List whom you follow and block.
     #[command(after_help = "wmall message contacts --key alice.key")]
-    Contacts(OwnerArgs),
+    Contacts(MailboxOwnerArgs),
     /// List who follows you.
     #[command(after_help = "wmall message followers --key shop.key")]
-    Followers(OwnerArgs),
+    Followers(MailboxOwnerArgs),
 }
 
 /// A message that the service has stored.
@@ -155,7 +155,7 @@ pub(crate) struct SentMessage {
 
 /// Reads a message or an address from a file or stdin. The file must be smaller than 64 KiB; the SDK checks the
 /// length of the decoded text.
-pub(super) fn read_text(file: &Path) -> Outcome<String> {
+pub(super) fn read_text_file(file: &Path) -> Outcome<String> {
     let bytes = read_at_most(file, 16 * MAX_TEXT as u64 - 1)?;
     let text = wmall_till::decode_text(&bytes)
         .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
@@ -175,7 +175,7 @@ pub(super) fn load_address_secret(file: Option<&Path>) -> Outcome<Option<Address
 
 async fn resolve_thread(
     chain: &ChainClient,
-    with: Option<&MerchantOf>,
+    with: Option<&MerchantArg>,
     order: Option<u64>,
 ) -> Outcome<Option<Thread>> {
     Ok(match with {
@@ -214,7 +214,7 @@ fn describe_letter(letter: &Letter) -> String {
     )
 }
 
-async fn list(
+async fn list_messages(
     context: &Context,
     mailbox: &Mailbox<'_>,
     thread: Option<Thread>,
@@ -261,7 +261,7 @@ pub(crate) async fn run(
     };
 
     let key = load_key_file(&owner.sign.key)?;
-    let mut mailbox = Mailbox::new(owner.mailbox.required()?, chain, &key);
+    let mut mailbox = Mailbox::new(owner.mailbox.require_url()?, chain, &key);
     if let Ls { staff, .. } | Disclose { staff, .. } = &command {
         let order = match command {
             Ls { order, .. } => order,
@@ -278,7 +278,7 @@ pub(crate) async fn run(
     let relate = async |args: &RelationArgs, relation, done: &str| {
         let other = args.account.account(chain).await?;
         mailbox.relate(other, relation).await?;
-        context.confirm(format!("you {done} {}", other.address()));
+        context.print_notice(format!("you {done} {}", other.address()));
         Ok(())
     };
 
@@ -293,7 +293,7 @@ pub(crate) async fn run(
         } => {
             let text = file
                 .as_deref()
-                .map(read_text)
+                .map(read_text_file)
                 .transpose()?
                 .or(text.clone())
                 .unwrap_or_default();
@@ -312,7 +312,7 @@ pub(crate) async fn run(
         Ls {
             with, order, limit, ..
         } => {
-            list(
+            list_messages(
                 context,
                 &mailbox,
                 resolve_thread(chain, with.as_ref(), *order).await?,
@@ -321,7 +321,7 @@ pub(crate) async fn run(
             .await
         }
         Disclose { order, arbiter, .. } => {
-            context.confirm(format!(
+            context.print_notice(format!(
                 "messages disclosed: {}",
                 mailbox.disclose(*order, *arbiter).await?
             ));
@@ -341,7 +341,7 @@ pub(crate) async fn run(
         }),
         Followers(_) => {
             let fetch = async |last| Ok(mailbox.followers(last).await?);
-            Listing::new(context.format, &["follower"])
+            PagedListing::new(context.format, &["follower"])
                 .print_all_by_cursor(fetch, |one: &AccountId| vec![one.address()])
                 .await
         }

@@ -10,14 +10,14 @@ use wmall_chain_runtime::mall::{
 use wmall_chain_runtime::mall::{LATE_REFUNDS, LateRefunds};
 
 pub(crate) use self::address::DeliveryAddress;
-use self::address::{forget_address, mailbox_login, show_address};
-use super::buy::{PlaceArgs, parse_units, place};
+use self::address::{forget_address, load_mailbox_login, show_address};
+use super::buy::{PlaceArgs, parse_sku_and_quantity, place_order};
 use super::message::{MailboxArgs, load_address_secret};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantOf, format_point, parse_point};
+use crate::cmd::loyalty::merchant::{MerchantArg, format_point, parse_point};
 
 #[derive(Debug, Args)]
-pub(crate) struct StepArgs {
+pub(crate) struct OrderStepArgs {
     /// Number of the order.
     order: u64,
     #[command(flatten)]
@@ -32,7 +32,7 @@ pub(crate) struct OrderFilterArgs {
     buyer: Option<AccountArg>,
     /// The orders of this shop: the symbol of the merchant's points, or its address.
     #[arg(long)]
-    shop: Option<MerchantOf>,
+    shop: Option<MerchantArg>,
     /// The orders that wait for an arbiter, oldest first.
     #[arg(long)]
     disputed: bool,
@@ -65,12 +65,12 @@ pub(crate) enum OrderCommand {
     },
     /// As the merchant, agree to ship an order.
     #[command(after_help = "wmall order accept 7 --key shop.key")]
-    Accept(StepArgs),
+    Accept(OrderStepArgs),
     /// As the merchant, decline an order that is not shipped. The buyer is refunded.
     #[command(after_help = "wmall order reject 7 --reason discontinued --key shop.key")]
     Reject {
         #[command(flatten)]
-        args: StepArgs,
+        args: OrderStepArgs,
         /// Why. It stays on the ledger.
         #[arg(
             long,
@@ -82,12 +82,12 @@ pub(crate) enum OrderCommand {
     },
     /// As the buyer, withdraw an order that is not accepted yet.
     #[command(after_help = "wmall order cancel 7 --key alice.key")]
-    Cancel(StepArgs),
+    Cancel(OrderStepArgs),
     /// As the merchant, record that an accepted order is shipped, picked up, or performed as a service.
     #[command(after_help = "wmall order ship 7 --tracking RR123456785GB --key shop.key")]
     Ship {
         #[command(flatten)]
-        args: StepArgs,
+        args: OrderStepArgs,
         /// The carrier's tracking number. It stays on the ledger.
         #[arg(
             long,
@@ -99,14 +99,14 @@ pub(crate) enum OrderCommand {
     },
     /// As the buyer, confirm that the goods have arrived. This starts the return period.
     #[command(after_help = "wmall order receive 7 --key alice.key")]
-    Receive(StepArgs),
+    Receive(OrderStepArgs),
     /// As the buyer, announce a return.
     #[command(after_help = "wmall order return 7 MUG=1 --reason chipped --key alice.key")]
     Return {
         #[command(flatten)]
-        args: StepArgs,
+        args: OrderStepArgs,
         /// What goes back. [default: all that can still be returned]
-        #[arg(value_name = "SKU[=QUANTITY]", value_parser = parse_units)]
+        #[arg(value_name = "SKU[=QUANTITY]", value_parser = parse_sku_and_quantity)]
         lines: Vec<Units>,
         /// Why. It stays on the ledger.
         #[arg(
@@ -123,9 +123,9 @@ pub(crate) enum OrderCommand {
     #[command(after_help = "wmall order refund 7 MUG=1 --reference broken-mug --key shop.key")]
     Refund {
         #[command(flatten)]
-        args: StepArgs,
+        args: OrderStepArgs,
         /// The goods to refund. [default: those of the buyer's return]
-        #[arg(value_name = "SKU[=QUANTITY]", value_parser = parse_units, conflicts_with = "all")]
+        #[arg(value_name = "SKU[=QUANTITY]", value_parser = parse_sku_and_quantity, conflicts_with = "all")]
         lines: Vec<Units>,
         /// POINT to refund, instead of the price of the goods.
         #[arg(long, value_parser = parse_point, conflicts_with = "all")]
@@ -142,12 +142,12 @@ pub(crate) enum OrderCommand {
     },
     /// As the buyer, withdraw your return and keep the goods.
     #[command(after_help = "wmall order keep 7 --key alice.key")]
-    Keep(StepArgs),
+    Keep(OrderStepArgs),
     /// Call an arbiter: as the buyer about a delivery, or as the merchant about a return.
     #[command(after_help = "wmall order dispute 7 --reason lost --key alice.key")]
     Dispute {
         #[command(flatten)]
-        args: StepArgs,
+        args: OrderStepArgs,
         /// What is wrong. It stays on the ledger.
         #[arg(long, value_name = "TEXT")]
         reason: String,
@@ -158,7 +158,7 @@ pub(crate) enum OrderCommand {
     )]
     Rule {
         #[command(flatten)]
-        args: StepArgs,
+        args: OrderStepArgs,
         /// POINT that the buyer gets back, including that of any disputed return. The merchant gets the rest.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
         refund: u64,
@@ -171,12 +171,12 @@ pub(crate) enum OrderCommand {
     },
     /// As the buyer, release the payment now. This gives up the right to return or dispute.
     #[command(after_help = "wmall order close 7 --key alice.key")]
-    Close(StepArgs),
+    Close(OrderStepArgs),
     /// As the buyer, rate a product of a closed order.
     #[command(after_help = "wmall order rate 7 MUG --stars 5 --key alice.key")]
     Rate {
         #[command(flatten)]
-        args: StepArgs,
+        args: OrderStepArgs,
         /// A SKU of the order.
         sku: String,
         /// From 1 to 5.
@@ -225,7 +225,7 @@ pub(crate) enum OrderCommand {
     },
 }
 
-fn describe(
+fn describe_order(
     OrderDetails {
         order,
         lines,
@@ -233,7 +233,10 @@ fn describe(
     }: &OrderDetails,
 ) -> String {
     let mut all = vec![
-        ("order", format!("{}, {}", order.id, name_of(order.state))),
+        (
+            "order",
+            format!("{}, {}", order.id, variant_name(order.state)),
+        ),
         ("buyer", order.buyer.address()),
         ("merchant", order.merchant.address()),
         (
@@ -247,7 +250,7 @@ fn describe(
     ];
 
     if let Some(charges) = charges {
-        let method = format!("{} {}", name_of(charges.fulfilment), charges.method);
+        let method = format!("{} {}", variant_name(charges.fulfilment), charges.method);
         all.push((
             "delivery",
             format!(
@@ -306,7 +309,7 @@ fn describe(
     let history = order.history.iter().map(|change| {
         vec![
             time(change.at_ms),
-            name_of(change.state),
+            variant_name(change.state),
             printable(&change.note),
         ]
     });
@@ -325,7 +328,7 @@ fn describe(
 
     format!(
         "{}\n{lines}\n\n{}",
-        fields(all),
+        format_fields(all),
         table(&["time", "state", "note"], history)
     )
 }
@@ -338,7 +341,7 @@ pub(crate) struct ShownOrder {
     late_refunds: Option<LateRefunds>,
 }
 
-async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
+async fn show_order(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
     let details = chain.order_details(id).await?;
     let late_refunds = match details.order.payout {
         Some(_) if chain.protocol().await? >= 5 => {
@@ -361,12 +364,12 @@ async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
                     format_point(late.units)
                 )
             });
-            describe(&shown.details) + &late.unwrap_or_default()
+            describe_order(&shown.details) + &late.unwrap_or_default()
         },
     )
 }
 
-async fn list(
+async fn list_orders(
     context: &Context,
     chain: &ChainClient,
     filter: OrderFilterArgs,
@@ -386,7 +389,7 @@ async fn list(
         _ => Query::Disputes { from: 0 },
     };
 
-    let mut listing = Listing::new(
+    let mut listing = PagedListing::new(
         context.format,
         &["order", "placed", "state", "total", "refunded", "deadline"],
     );
@@ -394,7 +397,7 @@ async fn list(
         let mut page: Vec<Order> = chain.mall(query.clone()).await?;
         page.truncate(limit);
 
-        listing.page(&page, |order| {
+        listing.print_page(&page, |order| {
             let [placed, deadline] = [
                 order.history.first().map(|first| first.at_ms),
                 order.deadline_ms,
@@ -403,7 +406,7 @@ async fn list(
             vec![
                 order.id.to_string(),
                 placed,
-                name_of(order.state),
+                variant_name(order.state),
                 format_point(order.total),
                 format_point(order.refunded),
                 deadline,
@@ -475,12 +478,12 @@ async fn refund_action(
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCommand) -> Outcome {
     let (args, step) = match command {
-        OrderCommand::Place(args) => return place(context, chain, *args).await,
+        OrderCommand::Place(args) => return place_order(context, chain, *args).await,
         OrderCommand::Show { order } => {
-            return show(context, chain, order).await;
+            return show_order(context, chain, order).await;
         }
         OrderCommand::Ls { whose, open, limit } => {
-            return list(context, chain, whose, open, limit).await;
+            return list_orders(context, chain, whose, open, limit).await;
         }
         OrderCommand::Address {
             order,
@@ -488,7 +491,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
             address_secret,
             mailbox,
         } => {
-            let login = mailbox_login(mailbox, key.as_deref())?;
+            let login = load_mailbox_login(mailbox, key.as_deref())?;
             let secrets = match load_address_secret(address_secret.as_deref())? {
                 Some(secret) => vec![secret],
                 None => AddressSecret::all_of(&load_key_file(&key.unwrap_or_default())?),
@@ -504,7 +507,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
                 context,
                 chain,
                 order,
-                mailbox_login(mailbox, key.as_deref())?,
+                load_mailbox_login(mailbox, key.as_deref())?,
             )
             .await;
         }
@@ -521,7 +524,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
                 vec![
                     time(one.at_ms),
                     one.order.to_string(),
-                    name_of(one.state),
+                    variant_name(one.state),
                     printable(&one.note),
                 ]
             };

@@ -8,7 +8,7 @@ use wmall_chain_runtime::mall::{SHOP_RULES, ShopRules};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
 use crate::cmd::loyalty::merchant::{
-    MerchantActionArgs, MerchantOf, format_point, parse_percent, parse_point,
+    MerchantActionArgs, MerchantArg, format_point, parse_percent, parse_point,
 };
 
 #[derive(Debug, Subcommand)]
@@ -17,7 +17,7 @@ pub(crate) enum PolicyCommand {
     #[command(after_help = "wmall mall policy show TEA")]
     Show {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
     /// Add a delivery method, or change the given terms of the one with this name.
     #[command(
@@ -112,7 +112,7 @@ pub(super) fn format_location(location: &str) -> String {
     }
 }
 
-async fn fetch_rules(chain: &ChainClient, merchant: &AccountId) -> Outcome<ShopRules> {
+async fn fetch_shop_rules(chain: &ChainClient, merchant: &AccountId) -> Outcome<ShopRules> {
     if chain.protocol().await? < 5 {
         return Ok(ShopRules::default());
     }
@@ -132,10 +132,10 @@ pub(crate) struct ShownPolicy {
     rules: ShopRules,
 }
 
-async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
+async fn show_policy(context: &Context, chain: &ChainClient, merchant: &MerchantArg) -> Outcome {
     let merchant = merchant.account(chain).await?;
     let policy = chain.shop_policy(&merchant).await?;
-    let rules = fetch_rules(chain, &merchant).await?;
+    let rules = fetch_shop_rules(chain, &merchant).await?;
 
     let mut buyers = "anyone".to_string();
     if let Some(Verification {
@@ -177,7 +177,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
                  },
              rules,
          }| {
-            let head = fields([
+            let head = format_fields([
                 ("buyers", buyers),
                 (
                     "referrers",
@@ -237,7 +237,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
     )
 }
 
-fn remove_from<T>(items: &mut Vec<T>, is_match: impl Fn(&T) -> bool) -> Outcome {
+fn remove_policy_entry<T>(items: &mut Vec<T>, is_match: impl Fn(&T) -> bool) -> Outcome {
     let missing = Failure::check("not_found", "the policy has nothing with this name")
         .hint("see `wmall mall policy show`");
     items.remove(items.iter().position(is_match).ok_or(missing)?);
@@ -248,14 +248,14 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
     use PolicyCommand::{Delivery, Location, Rules, SecondLevel, Show, Verify};
 
     let acting = match &command {
-        Show { merchant } => return show(context, chain, merchant).await,
+        Show { merchant } => return show_policy(context, chain, merchant).await,
         Rules {
             return_voids_coupon,
             only_invited_referrers,
             acting,
         } => {
             let merchant = acting.merchant(chain).await?;
-            let current = fetch_rules(chain, &merchant).await?;
+            let current = fetch_shop_rules(chain, &merchant).await?;
             let rules = ShopRules {
                 return_voids_coupon: return_voids_coupon.unwrap_or(current.return_voids_coupon),
                 only_invited_referrers: only_invited_referrers
@@ -284,7 +284,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             ref name,
             remove: true,
             ..
-        } => remove_from(&mut policy.methods, |method| method.name == *name)?,
+        } => remove_policy_entry(&mut policy.methods, |method| method.name == *name)?,
         Delivery {
             ref name,
             fee,
@@ -320,8 +320,8 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             remove: true,
             ..
         } => {
-            remove_from(&mut policy.locations, |known| known == name)?;
-            context.confirm(
+            remove_policy_entry(&mut policy.locations, |known| known == name)?;
+            context.print_notice(
                 "note: any stock stays there until you run `wmall mall inventory move` or `write-off`",
             );
         }
@@ -350,7 +350,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             });
 
             if anonymous_verification(&policy) != before {
-                context.confirm(
+                context.print_notice(
                     "warning: buyers get new identities, so blocks and limits per buyer start again",
                 );
             }

@@ -5,7 +5,7 @@ use wmall_chain_runtime::mall::{Act, Coupon, Discount, IssuedCoupon, Markdown, Q
 use wmall_till::{Moment, parse_discount};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point, parse_point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point, parse_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct SaleArgs {
@@ -57,7 +57,7 @@ pub(crate) struct CouponArgs {
 impl CouponArgs {
     /// Applies the given options over the existing coupon's terms. Returns `None` if the result
     /// lacks a discount or an expiry time.
-    fn apply(&self, known: Option<&Coupon>) -> Option<Coupon> {
+    fn build_coupon(&self, known: Option<&Coupon>) -> Option<Coupon> {
         let known = known.filter(|_| !self.reset);
         Some(Coupon {
             code: self.code.clone(),
@@ -100,7 +100,7 @@ pub(crate) enum CouponCommand {
     #[command(after_help = "wmall mall coupon ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
 }
 
@@ -183,7 +183,7 @@ pub(super) async fn run_coupon_command(
                 .await?;
 
             let coupon = args
-                .apply(known.map(|known| known.coupon).as_ref())
+                .build_coupon(known.map(|known| known.coupon).as_ref())
                 .ok_or_else(|| {
                     Failure::usage("a new coupon needs a discount and a last day")
                         .hint("give --discount and --to")
@@ -218,7 +218,7 @@ pub(super) async fn run_coupon_command(
                 "max uses",
                 "per buyer",
             ];
-            return Listing::new(context.format, columns)
+            return PagedListing::new(context.format, columns)
                 .print_all_by_cursor(fetch, coupon_row)
                 .await;
         }

@@ -6,7 +6,7 @@ use wmall_chain_runtime::mall::{
 use wmall_chain_runtime::members;
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point, parse_point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point, parse_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct ReportSelectorArgs {
@@ -15,7 +15,7 @@ pub(crate) struct ReportSelectorArgs {
     /// The report's id. [default: the newest]
     id: Option<u64>,
     /// `market`, `category` or `product`. A level includes the coarser ones.
-    #[arg(long, value_name = "LEVEL", value_parser = parse_choice::<Detail>)]
+    #[arg(long, value_name = "LEVEL", value_parser = parse_enum_variant::<Detail>)]
     detail: Detail,
 }
 
@@ -70,7 +70,7 @@ pub(crate) enum ProviderCommand {
     #[command(after_help = "wmall data report ls TEA $ACCOUNT")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         /// The provider's address.
         provider: AccountId,
     },
@@ -89,7 +89,7 @@ pub(crate) enum ProviderCommand {
     #[command(after_help = "wmall data report show TEA $ACCOUNT --detail category")]
     Show {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         #[command(flatten)]
         which: ReportSelectorArgs,
     },
@@ -116,7 +116,7 @@ impl ReportSelectorArgs {
     }
 }
 
-async fn show(
+async fn show_provider_report(
     context: &Context,
     chain: &ChainClient,
     member: AccountId,
@@ -157,7 +157,8 @@ async fn show(
         ]
     };
 
-    context.confirm("note: figures are rounded, and groups of fewer than 20 buyers are left out");
+    context
+        .print_notice("note: figures are rounded, and groups of fewer than 20 buyers are left out");
     context.format.print(&rows, |all| {
         table(
             &["category", "product", "units", "sales"],
@@ -200,7 +201,7 @@ pub(super) async fn run(
                 account,
                 is_admitted: !remove,
             };
-            return propose(context, chain, act.body(), &out).await;
+            return draft_and_save_decision(context, chain, act.body(), &out).await;
         }
         ProviderCommand::Ls { merchant, provider } => {
             let member = merchant.account(chain).await?;
@@ -217,7 +218,7 @@ pub(super) async fn run(
                     one.until_ms.to_string(),
                     time(one.from_ms),
                     time(one.until_ms),
-                    one.bought.map(name_of).unwrap_or_default(),
+                    one.bought.map(variant_name).unwrap_or_default(),
                 ]
             };
             return context.format.print(&all, |all| {
@@ -225,7 +226,8 @@ pub(super) async fn run(
             });
         }
         ProviderCommand::Show { merchant, which } => {
-            return show(context, chain, merchant.account(chain).await?, which).await;
+            return show_provider_report(context, chain, merchant.account(chain).await?, which)
+                .await;
         }
         ProviderCommand::Offer {
             market,

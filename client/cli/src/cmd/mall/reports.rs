@@ -4,12 +4,12 @@ use wmall_chain_runtime::mall::{Act, Group, Query, Report};
 use wmall_till::{Day, Grouping, SalesReport, SalesRow};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct SalesArgs {
     /// Symbol of the merchant's points, or its address.
-    merchant: MerchantOf,
+    merchant: MerchantArg,
     /// First day in UTC, such as 2026-01-31. [default: 29 days before the last]
     #[arg(long, value_name = "DAY")]
     from: Option<Day>,
@@ -30,7 +30,7 @@ pub(crate) enum ReportCommand {
     #[command(after_help = "wmall mall report ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
     /// Buy a report for POINT. Buying it again costs nothing.
     #[command(after_help = "wmall mall report buy --key shop.key")]
@@ -44,7 +44,7 @@ pub(crate) enum ReportCommand {
     #[command(after_help = "wmall mall report show TEA")]
     Show {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
         /// The report's id. [default: the newest]
         id: Option<u64>,
     },
@@ -62,13 +62,13 @@ pub(super) async fn show_sales(context: &Context, chain: &ChainClient, args: Sal
         SalesReport::read(chain, args.merchant.account(chain).await?, days, args.by).await?;
 
     if let Some(file) = &args.out {
-        replace(
+        replace_file_atomically(
             file,
             &report
                 .csv()
                 .map_err(|error| Failure::local("cannot format the report", &error))?,
         )?;
-        context.confirm(format!("saved {}", file.display()));
+        context.print_notice(format!("saved {}", file.display()));
     }
 
     context.format.print(
@@ -111,7 +111,7 @@ pub(super) async fn show_sales(context: &Context, chain: &ChainClient, args: Sal
                     ],
                     rows.iter().map(row)
                 ),
-                fields(totals)
+                format_fields(totals)
             )
         },
     )

@@ -12,10 +12,10 @@ use super::promotions::{self, CouponCommand, SaleArgs};
 use super::reports::{self, ReportCommand, SalesArgs};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantOf, format_point, parse_percent};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point, parse_percent};
 
 #[derive(Debug, Args)]
-pub(crate) struct OpenArgs {
+pub(crate) struct OpenShopArgs {
     /// Bucket in which buyers store their encrypted addresses. Without one, the shop takes no addresses.
     #[arg(long, value_name = "BUCKET")]
     address_bucket: Option<BucketName>,
@@ -52,7 +52,7 @@ pub(crate) enum MallCommand {
     #[command(
         after_help = "wmall mall open --address-bucket addresses --referral 5 --earn 1 --key shop.key"
     )]
-    Open(OpenArgs),
+    Open(OpenShopArgs),
     /// Stop taking orders. Open orders continue.
     #[command(after_help = "wmall mall close --key shop.key")]
     Close(ExecuteArgs),
@@ -63,7 +63,7 @@ pub(crate) enum MallCommand {
     #[command(after_help = "wmall mall shop TEA")]
     Shop {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
     /// Save the secret that opens delivery addresses, for the staff that ships orders.
     #[command(after_help = "wmall mall secret --key shop.key -O address.secret")]
@@ -85,7 +85,7 @@ pub(crate) enum MallCommand {
     #[command(after_help = "wmall mall ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
-        merchant: MerchantOf,
+        merchant: MerchantArg,
     },
     /// Change the main stock of a variant.
     #[command(after_help = "wmall mall stock MUG --add 50 --reference delivery-7 --key shop.key")]
@@ -165,7 +165,7 @@ pub(crate) enum MallCommand {
 
 /// Checks that the address bucket exists, and warns if it keeps deleted objects. The check is
 /// skipped if the merchant has no access to the store.
-async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
+async fn check_address_bucket(context: &Context, name: &BucketName) -> Outcome {
     let Ok(store) = context.connect().await else {
         return Ok(());
     };
@@ -175,7 +175,7 @@ async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
             let hint = format!("create it with `wmall bucket create {name} --undelete 0s`");
             return Err(Failure::from(missing).hint(hint));
         }
-        Ok(bucket) if store.versioning(name.clone()).await?.keeps_deleted(&bucket.rules) => context.confirm(
+        Ok(bucket) if store.versioning(name.clone()).await?.keeps_deleted(&bucket.rules) => context.print_notice(
             format!("warning: {name} has an undelete period, retention or versioning, so deleted addresses remain there"),
         ),
         _ => {}
@@ -184,10 +184,10 @@ async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
     Ok(())
 }
 
-async fn open_shop(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
+async fn open_shop(context: &Context, chain: &ChainClient, args: OpenShopArgs) -> Outcome {
     let key = args.execute.key()?;
     if let Some(bucket) = &args.address_bucket {
-        check_bucket(context, bucket).await?;
+        check_address_bucket(context, bucket).await?;
     }
 
     let merchant = key.account();
@@ -218,7 +218,7 @@ async fn open_shop(context: &Context, chain: &ChainClient, args: OpenArgs) -> Ou
     execute(context, chain, Act::Open(terms).body(), &args.execute).await
 }
 
-async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
+async fn show_shop(context: &Context, chain: &ChainClient, merchant: &MerchantArg) -> Outcome {
     let shop = chain.shop(&merchant.account(chain).await?).await?;
     let earned = match shop.terms.earn {
         0 => "nothing".into(),
@@ -226,7 +226,9 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
             let asset = chain.points(&shop.merchant).await?.asset;
             format!(
                 "{} per POINT",
-                AssetLabels::fetch(chain, [asset]).await.show(asset, units)
+                AssetLabels::fetch(chain, [asset])
+                    .await
+                    .format_amount(asset, units)
             )
         }
     };
@@ -252,7 +254,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
              ratings,
              ..
          }| {
-            fields([
+            format_fields([
                 ("merchant", merchant.address()),
                 ("state", state.clone()),
                 ("stake", format!("{} POINT", format_point(*stake))),
@@ -281,19 +283,21 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
         MallCommand::Open(args) => open_shop(context, &chain()?, args).await,
         MallCommand::Close(args) => execute(context, &chain()?, Act::Close.body(), &args).await,
         MallCommand::Unstake(args) => execute(context, &chain()?, Act::Unstake.body(), &args).await,
-        MallCommand::Shop { merchant } => show(context, &chain()?, &merchant).await,
+        MallCommand::Shop { merchant } => show_shop(context, &chain()?, &merchant).await,
         MallCommand::Secret { out, sign } => {
             let saved = AddressSecret::of(&load_key_file(&sign.key)?).save(&out);
             saved.map_err(|error| Failure::local("cannot save the address secret", &error))?;
 
-            context.confirm(format!(
+            context.print_notice(format!(
                 "saved {}; whoever has it can read your buyers' addresses",
                 out.display()
             ));
             Ok(())
         }
-        MallCommand::Import(args) => catalogue::import(context, args).await,
-        MallCommand::Ls { merchant } => catalogue::list(context, &chain()?, &merchant).await,
+        MallCommand::Import(args) => catalogue::import_catalogue(context, args).await,
+        MallCommand::Ls { merchant } => {
+            catalogue::list_products(context, &chain()?, &merchant).await
+        }
         MallCommand::Stock {
             sku,
             change: StockArgs { add, remove, set },
@@ -339,7 +343,7 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
         MallCommand::Inventory(command) => inventory::run(context, &chain()?, command).await,
         MallCommand::Customer(command) => customers::run(context, &chain()?, command).await,
         MallCommand::Rating(args) => customers::show_rating(context, &chain()?, args).await,
-        MallCommand::Search(args) => catalogue::search(context, &chain()?, args).await,
+        MallCommand::Search(args) => catalogue::search_products(context, &chain()?, args).await,
         MallCommand::Product { id } => catalogue::show_product(context, &chain()?, id).await,
         MallCommand::Sales(args) => reports::show_sales(context, &chain()?, args).await,
         MallCommand::Report(command) => reports::run(context, &chain()?, command).await,

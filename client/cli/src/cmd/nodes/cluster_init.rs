@@ -56,7 +56,7 @@ pub(crate) struct ClusterIssueArgs {
     pub(crate) lifetime: Duration,
 }
 
-pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
+pub(crate) fn run_cluster_command(command: ClusterCommand) -> Result<(), Failure> {
     let (dir, metadata, data, disk_bytes) = match command {
         ClusterCommand::Init {
             dir,
@@ -64,7 +64,7 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
             data,
             disk_bytes,
         } => (dir, metadata, data, disk_bytes),
-        ClusterCommand::Issue(args) => return issue(&args),
+        ClusterCommand::Issue(args) => return issue_certificate(&args),
     };
 
     if !matches!(metadata.len(), 1 | 3 | 5) {
@@ -79,7 +79,7 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
         let MetadataAddress { name, address } = text.clone();
         let kind = NodeKind::MetadataNode {
             id: i as u64 + 1,
-            join: join_address(&address),
+            join: default_join_address(&address),
             dashboard: None,
         };
         nodes.push(NodePlan {
@@ -142,15 +142,16 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
 }
 
 /// Returns the default address on which a metadata node accepts join requests.
-fn join_address(address: &Address) -> Address {
+fn default_join_address(address: &Address) -> Address {
     address.at_port(secondary_port(address.port()))
 }
 
 /// Returns the secondary port that `init` configures for a process: `port` plus 1000, or minus 1000 if that
 /// would overflow.
 pub(crate) fn secondary_port(port: u16) -> u16 {
-    const STEP: u16 = 1000;
-    port.checked_add(STEP).unwrap_or_else(|| port - STEP)
+    const PORT_OFFSET: u16 = 1000;
+    port.checked_add(PORT_OFFSET)
+        .unwrap_or_else(|| port - PORT_OFFSET)
 }
 
 /// Backs up the keys and certificates in the `identity` directory before a new identity overwrites
@@ -175,7 +176,7 @@ fn back_up_identity(identity: &std::path::Path) -> Result<(), Failure> {
 }
 
 /// Issues a certificate offline, with the CA in the directory of `cluster init`.
-fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
+fn issue_certificate(args: &ClusterIssueArgs) -> Result<(), Failure> {
     let failed = |e| Failure::local("cannot issue the certificate", &e);
     let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
     let role = Role::from(args.role);

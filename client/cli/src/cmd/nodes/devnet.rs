@@ -12,7 +12,7 @@ use wmall_runtime::Shutdown;
 
 use crate::cmd::chain::account::{AccountArg, account_id_of, parse_account};
 use crate::cmd::context::Context;
-use crate::cmd::parse::{parse_bytes, parse_duration, parse_groups};
+use crate::cmd::parse::{parse_bytes, parse_duration, parse_pg_count_log2};
 use crate::exit::Failure;
 use crate::output::{line, table};
 
@@ -91,7 +91,7 @@ pub(crate) enum DevnetCommand {
         #[arg(long = "scheme", value_name = "SCHEME")]
         schemes: Vec<Scheme>,
         /// Number of placement groups in each pool, a power of two.
-        #[arg(long, value_parser = parse_groups, default_value = "1024", value_name = "N")]
+        #[arg(long, value_parser = parse_pg_count_log2, default_value = "1024", value_name = "N")]
         pgs: u8,
         /// Local IP address that all nodes listen on. Without --production, the validators' RPC stays on loopback.
         #[arg(
@@ -169,7 +169,7 @@ pub(crate) struct DevnetNodeArgs {
 }
 
 /// Returns the path of this executable, which the devnet's nodes run.
-fn binary() -> Result<PathBuf, Failure> {
+fn current_executable() -> Result<PathBuf, Failure> {
     std::env::current_exe()
         .map_err(|e| Failure::local("cannot determine the path of this executable", &e))
 }
@@ -243,9 +243,9 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             };
 
             if in_process {
-                up_in_process(&dir, &options).await
+                run_devnet_in_process(&dir, &options).await
             } else {
-                up(&dir, &options, production).await
+                start_devnet(&dir, &options, production).await
             }
         }
         DevnetCommand::Party {
@@ -254,13 +254,17 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             account,
             staff,
         } => add_party(context, &dir, &name, account, staff),
-        DevnetCommand::Kill(node) => Ok(Devnet::open(&node.dir, &binary()?)?.kill(&node.node)?),
-        DevnetCommand::Stop(node) => Ok(Devnet::open(&node.dir, &binary()?)?.stop(&node.node)?),
-        DevnetCommand::Start { node, wipe } => Ok(Devnet::open(&node.dir, &binary()?)?
+        DevnetCommand::Kill(node) => {
+            Ok(Devnet::open(&node.dir, &current_executable()?)?.kill(&node.node)?)
+        }
+        DevnetCommand::Stop(node) => {
+            Ok(Devnet::open(&node.dir, &current_executable()?)?.stop(&node.node)?)
+        }
+        DevnetCommand::Start { node, wipe } => Ok(Devnet::open(&node.dir, &current_executable()?)?
             .start(&node.node, wipe)
             .await?),
         DevnetCommand::Status { dir } => {
-            let nodes = Devnet::open(&dir, &binary()?)?.nodes();
+            let nodes = Devnet::open(&dir, &current_executable()?)?.nodes();
             context.format.print(&nodes, |nodes| {
                 table(
                     &["node", "role", "address", "http", "pid", "running"],
@@ -268,7 +272,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 )
             })
         }
-        DevnetCommand::Down { dir } => Ok(Devnet::open(&dir, &binary()?)?.down()?),
+        DevnetCommand::Down { dir } => Ok(Devnet::open(&dir, &current_executable()?)?.down()?),
         DevnetCommand::Demo { files } => {
             if let Some(path) = files.iter().find(|path| !path.is_file()) {
                 let reason = format!("{} is not a file", path.display());
@@ -279,7 +283,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             let mut print_line = |text: &str| {
                 let _ = line(text);
             };
-            Ok(demo::run(&demo_dir, &binary()?, &files, &mut print_line).await?)
+            Ok(demo::run(&demo_dir, &current_executable()?, &files, &mut print_line).await?)
         }
     }
 }
@@ -309,14 +313,14 @@ fn node_row(node: &NodeView) -> Vec<String> {
 
 /// Starts a devnet of separate processes. Unless detached, waits for a signal and then deletes the
 /// devnet.
-async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), Failure> {
+async fn start_devnet(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), Failure> {
     let devnet = (if is_production {
-        Devnet::up_production(dir, &binary()?, options).await
+        Devnet::up_production(dir, &current_executable()?, options).await
     } else {
-        Devnet::up(dir, &binary()?, options).await
+        Devnet::up(dir, &current_executable()?, options).await
     })?;
 
-    let printed = announce(&devnet.layout().client());
+    let printed = print_cluster_ready(&devnet.layout().client());
     if options.detach {
         printed?;
         return line(&format!(
@@ -335,9 +339,9 @@ async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), 
     printed
 }
 
-async fn up_in_process(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
+async fn run_devnet_in_process(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
     let cluster = InProcess::up(dir, options).await?;
-    announce(&cluster.layout().client())?;
+    print_cluster_ready(&cluster.layout().client())?;
     line("press Ctrl-C to stop it; its directory is kept")?;
 
     wait_for_signal().await?;
@@ -345,7 +349,7 @@ async fn up_in_process(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-fn announce(client: &Path) -> Result<(), Failure> {
+fn print_cluster_ready(client: &Path) -> Result<(), Failure> {
     line(&format!(
         "the cluster is up: wmall --config {} status",
         client.display()
@@ -377,7 +381,7 @@ fn add_party(
         None => wmall_devnet::new_party(&layout, name, is_staff)?.account(),
     };
 
-    context.confirm(format!(
+    context.print_notice(format!(
         "created {}",
         if layout.is_production() {
             layout.party(name)

@@ -32,7 +32,7 @@ pub(crate) struct GatewayJoinArgs {
     allow_plain_http: bool,
 }
 
-async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
+async fn init_gateway(args: GatewayJoinArgs) -> Result<(), Failure> {
     if args.join.advertise.is_some() {
         return Err(Failure::usage("a gateway has no advertised address").hint("omit --advertise"));
     }
@@ -71,22 +71,22 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
         .transpose()
         .map_err(Failure::usage)?;
 
-    joining.identity().await?;
+    joining.ensure_identity().await?;
     let file = joining.dir.join("gateway.toml");
     write_config(&file, config.to_text())?;
     print_joined(&joining.name, "gateway", &file)
 }
 
-pub(crate) async fn gateway(
+pub(crate) async fn run_gateway_command(
     context: &Context,
     command: RoleCommand<GatewayJoinArgs>,
 ) -> Result<(), Failure> {
     match command {
-        RoleCommand::Init(args) => init(args).await,
+        RoleCommand::Init(args) => init_gateway(args).await,
         RoleCommand::ShowConfig => show_config::<ConfigFile>(context),
         RoleCommand::CheckConfig => {
-            let file = context.role_config()?;
-            node_config::report(
+            let file = context.node_config_path()?;
+            node_config::report_config_check(
                 file,
                 "gateway",
                 wmall_gateway::check(&Config::load(file)?)
@@ -95,7 +95,7 @@ pub(crate) async fn gateway(
             )
         }
         RoleCommand::Run { exit_with_parent } => {
-            let file = context.role_config()?;
+            let file = context.node_config_path()?;
             let config = ConfigFile::load(file)?;
             wmall_runtime::logging::init_node(
                 &config.log,
@@ -105,9 +105,9 @@ pub(crate) async fn gateway(
             );
             role::reload_on_hangup(file, config.clone(), ConfigFile::load)?;
 
-            wmall_gateway::run_file(config, role::shutdown(exit_with_parent)?)
+            wmall_gateway::run_file(config, role::install_shutdown_handlers(exit_with_parent)?)
                 .await
-                .map_err(|e| Failure::role("gateway", &*e))
+                .map_err(|e| Failure::node_stopped("gateway", &*e))
         }
     }
 }

@@ -86,7 +86,7 @@ pub(crate) struct MetadataJoinArgs {
 }
 
 /// Timeout for a new metadata node to fetch the cluster CA's certificate and key from the other members.
-const ISSUER_TIMEOUT: Duration = Duration::from_secs(15);
+const FETCH_ISSUER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Validated arguments common to all joining nodes.
 pub(super) struct JoiningNode {
@@ -142,7 +142,7 @@ impl JoiningNode {
         })
     }
 
-    pub(super) async fn identity(&self) -> Result<Identity, Failure> {
+    pub(super) async fn ensure_identity(&self) -> Result<Identity, Failure> {
         load_or_obtain_identity(&self.dir.join("identity"), &self.token, &self.name).await
     }
 }
@@ -214,7 +214,7 @@ async fn enrol_user(
     }
 }
 
-pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
+pub(crate) async fn join_as_data_node(args: DataJoinArgs) -> Result<(), Failure> {
     use wmall_data_node::{Config, DiskConfig, RawConfig};
     let DataJoinArgs {
         join,
@@ -245,7 +245,7 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
         max_bytes: disk_bytes,
         weight: 100,
     };
-    node_config::reject_old_disk(&joining.dir.join(&disk.path))?;
+    node_config::reject_format_1_disk(&joining.dir.join(&disk.path))?;
 
     let name = joining.name.clone();
     let metadata = joining.token.addresses();
@@ -256,19 +256,19 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
     };
     config.clone().validate().map_err(Failure::usage)?;
 
-    joining.identity().await?;
+    joining.ensure_identity().await?;
     let file = joining.dir.join("data-node.toml");
     write_config(&file, config.to_text())?;
 
     match wmall_data_node::init(&Config::load(&file)?, false) {
         Ok(_) | Err(wmall_data_node::InitError::NothingToDo(_)) => {}
-        Err(error) => return Err(Failure::role("data-node init", &error)),
+        Err(error) => return Err(Failure::node_stopped("data-node init", &error)),
     }
 
     print_joined(&joining.name, "data-node", &file)
 }
 
-pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure> {
+pub(crate) async fn join_as_metadata_node(args: MetadataJoinArgs) -> Result<(), Failure> {
     use wmall_metadata_node::{Config, MemberEntry, RawConfig};
     let MetadataJoinArgs {
         join,
@@ -307,9 +307,9 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
     };
 
     config.clone().validate().map_err(Failure::usage)?;
-    node_config::reject_old_metadata(&joining.dir.join(&config.data_dir))?;
+    node_config::reject_format_1_metadata(&joining.dir.join(&config.data_dir))?;
 
-    let own_identity = joining.identity().await?;
+    let own_identity = joining.ensure_identity().await?;
     if !Issuer::exists(&identity_dir) {
         fetch_issuer(&own_identity, &joining.token, &identity_dir).await?;
     }
@@ -318,7 +318,7 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
     write_config(&file, config.to_text())?;
     wmall_metadata_node::init(&Config::load(&file)?)
         .await
-        .map_err(|e| Failure::metadata_init(&e))?;
+        .map_err(|e| Failure::from_metadata_init_error(&e))?;
 
     print_joined(&joining.name, "metadata-node", &file)?;
     line(&format!(
@@ -337,7 +337,7 @@ async fn fetch_issuer(
         Endpoint::client(own_identity).map_err(|e| Failure::local("cannot open a socket", &e))?;
     let members = Members::new(endpoint.clone(), &token.addresses());
     let answer = members
-        .call_around(&MetadataRequest::Issuer.into(), ISSUER_TIMEOUT)
+        .call_around(&MetadataRequest::Issuer.into(), FETCH_ISSUER_TIMEOUT)
         .await;
     endpoint.close().await;
 
@@ -352,7 +352,7 @@ async fn fetch_issuer(
 }
 
 /// Runs `user init`: obtains a certificate and writes a client configuration.
-pub(crate) async fn user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
+pub(crate) async fn join_as_user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
     if !matches!(
         token.role,
         Role::Client | Role::Admin | Role::Viewer | Role::Validator

@@ -8,25 +8,27 @@ use crate::output::line;
 
 /// Loads a metadata node's configuration. Rejects a data directory in the obsolete format 1 before
 /// anything opens it.
-pub(crate) fn metadata_node(file: &Path) -> Result<wmall_metadata_node::Config, Failure> {
+pub(crate) fn load_metadata_node_config(
+    file: &Path,
+) -> Result<wmall_metadata_node::Config, Failure> {
     let config = wmall_metadata_node::Config::load(file)?;
-    reject_old_metadata(&config.raw.data_dir)?;
+    reject_format_1_metadata(&config.raw.data_dir)?;
     Ok(config)
 }
 
 /// Loads a data node's configuration. Rejects a disk in the obsolete format 1 before anything opens
 /// it.
-pub(crate) fn data_node(file: &Path) -> Result<wmall_data_node::Config, Failure> {
+pub(crate) fn load_data_node_config(file: &Path) -> Result<wmall_data_node::Config, Failure> {
     let config = wmall_data_node::Config::load(file)?;
     config
         .raw
         .disks
         .iter()
-        .try_for_each(|disk| reject_old_disk(&disk.path))?;
+        .try_for_each(|disk| reject_format_1_disk(&disk.path))?;
     Ok(config)
 }
 
-pub(crate) fn reject_old_metadata(data_dir: &Path) -> Result<(), Failure> {
+pub(crate) fn reject_format_1_metadata(data_dir: &Path) -> Result<(), Failure> {
     if wmall_metadata_node::is_format_1(data_dir) {
         Err(Failure::old_format(data_dir))
     } else {
@@ -34,7 +36,7 @@ pub(crate) fn reject_old_metadata(data_dir: &Path) -> Result<(), Failure> {
     }
 }
 
-pub(crate) fn reject_old_disk(disk: &Path) -> Result<(), Failure> {
+pub(crate) fn reject_format_1_disk(disk: &Path) -> Result<(), Failure> {
     if wmall_data_node::is_format_1(disk) {
         Err(Failure::old_format(disk))
     } else {
@@ -44,7 +46,7 @@ pub(crate) fn reject_old_disk(disk: &Path) -> Result<(), Failure> {
 
 /// Prints the result of `check-config`. `checked` is the configuration error, or whether the node is already
 /// initialised.
-pub(crate) fn report(
+pub(crate) fn report_config_check(
     file: &Path,
     role: &str,
     checked: Result<bool, Box<dyn Error>>,

@@ -32,7 +32,7 @@ pub(crate) enum RoleCommand<J: clap::Args> {
 
 /// Returns a shutdown token that is triggered by a termination signal and, with `exit_with_parent`, by the
 /// parent process exiting.
-pub(crate) fn shutdown(exit_with_parent: bool) -> Result<Shutdown, Failure> {
+pub(crate) fn install_shutdown_handlers(exit_with_parent: bool) -> Result<Shutdown, Failure> {
     let shutdown = Shutdown::new();
     shutdown
         .on_signals()
@@ -58,33 +58,33 @@ pub(crate) fn reload_on_hangup<T: Serialize + DeserializeOwned + Send + 'static>
     listening.map_err(|e| Failure::local("cannot install signal handlers", &e))
 }
 
-pub(crate) async fn metadata_node(
+pub(crate) async fn run_metadata_node_command(
     context: &Context,
     command: RoleCommand<MetadataJoinArgs>,
 ) -> Result<(), Failure> {
     use wmall_metadata_node::{Config, RawConfig, check, init, run};
     let command = match command {
         RoleCommand::Init(args) if args.join.join.is_some() => {
-            return join::metadata_node(args).await;
+            return join::join_as_metadata_node(args).await;
         }
         other => other,
     };
 
-    let file = context.role_config()?;
+    let file = context.node_config_path()?;
     match command {
-        RoleCommand::CheckConfig => node_config::report(
+        RoleCommand::CheckConfig => node_config::report_config_check(
             file,
             "metadata-node",
-            check(&node_config::metadata_node(file)?),
+            check(&node_config::load_metadata_node_config(file)?),
         ),
         RoleCommand::ShowConfig => show_config::<RawConfig>(context),
         RoleCommand::Init(_) => {
-            let config = node_config::metadata_node(file)?;
+            let config = node_config::load_metadata_node_config(file)?;
             init(&config)
                 .await
-                .map_err(|e| Failure::metadata_init(&e))?;
+                .map_err(|e| Failure::from_metadata_init_error(&e))?;
 
-            context.confirm(format!(
+            context.print_notice(format!(
                 "initialised {} in {}",
                 config.raw.name,
                 config.raw.data_dir.display()
@@ -92,7 +92,7 @@ pub(crate) async fn metadata_node(
             Ok(())
         }
         RoleCommand::Run { exit_with_parent } => {
-            let config = node_config::metadata_node(file)?;
+            let config = node_config::load_metadata_node_config(file)?;
             wmall_runtime::logging::init_node(
                 &config.raw.log,
                 &config.raw.traces,
@@ -103,40 +103,44 @@ pub(crate) async fn metadata_node(
                 Config::load(file).map(|config| config.raw)
             })?;
 
-            run(config, shutdown(exit_with_parent)?)
+            run(config, install_shutdown_handlers(exit_with_parent)?)
                 .await
-                .map_err(|e| Failure::metadata_node(&e))
+                .map_err(|e| Failure::from_metadata_node_error(&e))
         }
     }
 }
 
-pub(crate) async fn data_node(
+pub(crate) async fn run_data_node_command(
     context: &Context,
     command: RoleCommand<DataJoinArgs>,
 ) -> Result<(), Failure> {
     use wmall_data_node::{Config, RawConfig, check, init, replace, run};
     let command = match command {
-        RoleCommand::Init(args) if args.join.join.is_some() => return join::data_node(args).await,
+        RoleCommand::Init(args) if args.join.join.is_some() => {
+            return join::join_as_data_node(args).await;
+        }
         other => other,
     };
 
-    let file = context.role_config()?;
+    let file = context.node_config_path()?;
     match command {
-        RoleCommand::CheckConfig => {
-            node_config::report(file, "data-node", check(&node_config::data_node(file)?))
-        }
+        RoleCommand::CheckConfig => node_config::report_config_check(
+            file,
+            "data-node",
+            check(&node_config::load_data_node_config(file)?),
+        ),
         RoleCommand::ShowConfig => show_config::<RawConfig>(context),
         RoleCommand::Init(args) => {
-            let config = node_config::data_node(file)?;
+            let config = node_config::load_data_node_config(file)?;
             let formatted = match args.replace {
                 Some(name) => replace(&config, &name).map(|()| vec![name.to_string()]),
                 None => init(&config, false),
             };
-            let names = formatted.map_err(|e| Failure::role("data-node init", &e))?;
+            let names = formatted.map_err(|e| Failure::node_stopped("data-node init", &e))?;
             line(&format!("formatted: {}", names.join(", ")))
         }
         RoleCommand::Run { exit_with_parent } => {
-            let config = node_config::data_node(file)?;
+            let config = node_config::load_data_node_config(file)?;
             wmall_runtime::logging::init_node(
                 &config.raw.log,
                 &config.raw.traces,
@@ -147,9 +151,9 @@ pub(crate) async fn data_node(
                 Config::load(file).map(|config| config.raw)
             })?;
 
-            run(config, shutdown(exit_with_parent)?)
+            run(config, install_shutdown_handlers(exit_with_parent)?)
                 .await
-                .map_err(|e| Failure::data_node(&e))
+                .map_err(|e| Failure::from_data_node_error(&e))
         }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) enum ConfigCommand {
 
 /// Prints the configuration of any role. The role is inferred from the file's keys, so that errors come from
 /// the right parser.
-pub(crate) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> {
+pub(crate) fn show_config_of_any_role(context: &Context, with_origin: bool) -> Result<(), Failure> {
     let file = context.config_file()?;
     let table: toml::Table = load_file(&file)?;
 
@@ -37,17 +37,17 @@ pub(crate) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> 
     } else {
         settings::<wmall_client::ClientConfig>(&file)
     };
-    print(context, &found?, with_origin)
+    print_settings(context, &found?, with_origin)
 }
 
 /// Prints the configuration of one role.
 pub(crate) fn show_config<T: Serialize + DeserializeOwned>(
     context: &Context,
 ) -> Result<(), Failure> {
-    print(context, &settings::<T>(context.role_config()?)?, true)
+    print_settings(context, &settings::<T>(context.node_config_path()?)?, true)
 }
 
-fn print(context: &Context, all: &[Setting], with_origin: bool) -> Result<(), Failure> {
+fn print_settings(context: &Context, all: &[Setting], with_origin: bool) -> Result<(), Failure> {
     let columns = if with_origin { 3 } else { 2 };
     let row = |setting: &Setting| {
         let origin = match setting.origin {

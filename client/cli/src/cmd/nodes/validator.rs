@@ -43,8 +43,11 @@ pub(crate) enum ValidatorCommand {
     },
 }
 
-pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> Result<(), Failure> {
-    let config = Config::load(context.role_config()?)?;
+pub(crate) async fn run_validator_command(
+    context: &Context,
+    command: ValidatorCommand,
+) -> Result<(), Failure> {
+    let config = Config::load(context.node_config_path()?)?;
     let command = match command {
         ValidatorCommand::Role(command) => command,
         ValidatorCommand::Resume { height, yes } => {
@@ -59,22 +62,23 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
             )
             .await?;
 
-            wmall_chain::resume(&config, height).map_err(|why| Failure::validator(&why))?;
+            wmall_chain::resume(&config, height)
+                .map_err(|why| Failure::from_validator_error(&why))?;
             return line(&format!(
                 "ready to vote after block {height}; start the validator once every member has run this \
                  command"
             ));
         }
         ValidatorCommand::Snapshot => {
-            let taken =
-                wmall_chain::take_snapshot(&config).map_err(|why| Failure::validator(&why))?;
+            let taken = wmall_chain::take_snapshot(&config)
+                .map_err(|why| Failure::from_validator_error(&why))?;
             return line(&format!("{taken} is the block height of the snapshot"));
         }
     };
 
     match command {
-        RoleCommand::CheckConfig => node_config::report(
-            context.role_config()?,
+        RoleCommand::CheckConfig => node_config::report_config_check(
+            context.node_config_path()?,
             "validator",
             wmall_chain::check(&config),
         ),
@@ -86,7 +90,7 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
                     rejoin: args.rejoin,
                 },
             );
-            let key = key.map_err(|e| Failure::role("validator init", &e))?;
+            let key = key.map_err(|e| Failure::node_stopped("validator init", &e))?;
             line(&format!(
                 "validator {key}: start it with `validator run`, or first add it to a new chain with \
                  `chain genesis add`"
@@ -100,10 +104,11 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
                 config.raw.name.as_str(),
             );
             let load = |file: &Path| Config::load(file).map(|config| config.raw);
-            role::reload_on_hangup(context.role_config()?, config.raw.clone(), load)?;
+            role::reload_on_hangup(context.node_config_path()?, config.raw.clone(), load)?;
 
-            let result = wmall_chain::run(config, role::shutdown(exit_with_parent)?).await;
-            result.map_err(|why| Failure::validator(&why))
+            let result =
+                wmall_chain::run(config, role::install_shutdown_handlers(exit_with_parent)?).await;
+            result.map_err(|why| Failure::from_validator_error(&why))
         }
     }
 }

@@ -12,14 +12,14 @@ use wmall_proto::versions::Versioning;
 use wmall_proto::{BucketName, ErrorCode, PoolName};
 use wmall_transport::Identity;
 
-pub(crate) use self::pools::{PoolCommand, pool};
+pub(crate) use self::pools::{PoolCommand, run_pool_command};
 use super::lifecycle::{self, LifecycleCommand, MoveArgs};
 use super::rights::{self, RightsCommand};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{Quota, parse_duration, parse_quota, parse_quota_bytes, parse_retention};
-use crate::cmd::render::{format_grades, show_versioning};
+use crate::cmd::render::{format_grades, format_versioning};
 use crate::exit::Failure;
-use crate::output::{bytes, table, time};
+use crate::output::{format_bytes, table, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BucketCommand {
@@ -105,15 +105,15 @@ pub(crate) struct BucketRuleArgs {
     pub(crate) max_objects: Option<Quota>,
 }
 
-fn millis(time: std::time::Duration) -> u64 {
+fn saturating_millis(time: std::time::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn rules_from_args(args: &BucketRuleArgs) -> BucketRules {
     let default = BucketRules::default();
     BucketRules {
-        retention_ms: args.retain.map_or(default.retention_ms, millis),
-        undelete_ms: args.undelete.map_or(default.undelete_ms, millis),
+        retention_ms: args.retain.map_or(default.retention_ms, saturating_millis),
+        undelete_ms: args.undelete.map_or(default.undelete_ms, saturating_millis),
         max_objects: args.max_objects.and_then(|q| q.0),
         max_bytes: args.max_bytes.and_then(|q| q.0),
     }
@@ -121,14 +121,17 @@ fn rules_from_args(args: &BucketRuleArgs) -> BucketRules {
 
 fn change_from_args(args: &BucketRuleArgs) -> BucketChange {
     BucketChange {
-        retention_ms: args.retain.map(millis),
-        undelete_ms: args.undelete.map(millis),
+        retention_ms: args.retain.map(saturating_millis),
+        undelete_ms: args.undelete.map(saturating_millis),
         max_objects: args.max_objects.map(|q| q.0),
         max_bytes: args.max_bytes.map(|q| q.0),
     }
 }
 
-pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<(), Failure> {
+pub(crate) async fn run_bucket_command(
+    context: &Context,
+    command: BucketCommand,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     let buckets = match command {
         BucketCommand::Create {
@@ -140,14 +143,14 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
             store
                 .create_bucket(name.clone(), pool.as_ref(), rules_from_args(&args))
                 .await?;
-            context.confirm(format!("created bucket {name}"));
-            show_retention(&args);
+            context.print_notice(format!("created bucket {name}"));
+            warn_about_retention(&args);
 
             if sealed {
                 let retry = format!(
                     "the bucket exists, but may not be sealed; run `wmall seal init {name}`"
                 );
-                super::seal::init(context, &store, &name)
+                super::seal::seal_bucket(context, &store, &name)
                     .await
                     .inspect_err(|_| eprintln!("{retry}"))?;
             }
@@ -184,8 +187,8 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
             }
 
             store.close().await;
-            context.confirm(format!("changed bucket {name}"));
-            show_retention(&rules);
+            context.print_notice(format!("changed bucket {name}"));
+            warn_about_retention(&rules);
             return Ok(());
         }
         BucketCommand::Rm { name, purge } => {
@@ -276,14 +279,14 @@ async fn print_buckets(
                         b.rules.max_objects.map(|n| n.to_string()),
                     );
                     let size = usage_cell(
-                        bytes(b.bytes),
-                        bytes(b.all_bytes()),
-                        b.rules.max_bytes.map(bytes),
+                        format_bytes(b.bytes),
+                        format_bytes(b.all_bytes()),
+                        b.rules.max_bytes.map(format_bytes),
                     );
 
                     let retain = format_period(b.rules.retention_ms);
                     let undelete = format_period(b.rules.undelete_ms);
-                    let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
+                    let trash = format!("{} ({})", b.trash, format_bytes(b.trash_bytes));
                     let public = match (public, partly_public) {
                         (true, _) => "yes",
                         (_, Some(true)) => "partly",
@@ -301,7 +304,7 @@ async fn print_buckets(
                         undelete,
                         time(b.created_ms),
                         public,
-                        show_versioning(*versioning),
+                        format_versioning(*versioning),
                     ]
                 },
             ),
@@ -371,16 +374,16 @@ async fn fetch_bucket_settings(
 
 /// Prints the date until which a new retention period locks objects. Ignores `--quiet`, because retention
 /// cannot be undone.
-fn show_retention(args: &BucketRuleArgs) {
+fn warn_about_retention(args: &BucketRuleArgs) {
     /// The end of the year 9999, beyond which dates cannot be printed.
-    const LAST_DATE_MS: u64 = 253_402_300_799_000;
+    const MAX_PRINTABLE_DATE_MS: u64 = 253_402_300_799_000;
 
-    let Some(retention_ms) = args.retain.map(millis).filter(|ms| *ms > 0) else {
+    let Some(retention_ms) = args.retain.map(saturating_millis).filter(|ms| *ms > 0) else {
         return;
     };
 
     let end = match wmall_runtime::clock::now_ms().saturating_add(retention_ms) {
-        end if end > LAST_DATE_MS => "forever".into(),
+        end if end > MAX_PRINTABLE_DATE_MS => "forever".into(),
         end => format!("until {}", time(end)),
     };
     eprintln!("an object written now is locked {end}; retention cannot be shortened");

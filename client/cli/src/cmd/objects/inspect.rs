@@ -9,10 +9,10 @@ use wmall_proto::grade::GradesView;
 use wmall_proto::{ChunkId, FileId};
 
 use crate::cmd::context::Context;
-use crate::cmd::parse::{parse_chunk, parse_source};
+use crate::cmd::parse::{parse_chunk_id, parse_source};
 use crate::cmd::render::format_grades_view;
 use crate::exit::Failure;
-use crate::output::{bytes, table};
+use crate::output::{format_bytes, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FileCommand {
@@ -29,7 +29,7 @@ pub(crate) enum ChunkCommand {
     /// Show which disks store a chunk's replicas or shards.
     Show {
         /// Content id (CID) of the chunk, as shown by `wmall file show`.
-        #[arg(value_parser = parse_chunk)]
+        #[arg(value_parser = parse_chunk_id)]
         cid: ChunkId,
     },
 }
@@ -46,7 +46,10 @@ pub(crate) struct FileView {
     chunks: Vec<ChunkId>,
 }
 
-pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), Failure> {
+pub(crate) async fn run_file_command(
+    context: &Context,
+    command: FileCommand,
+) -> Result<(), Failure> {
     let FileCommand::Show { source } = command;
     let store = context.connect().await?;
     let (manifest, pool) = store.manifest(&source).await?;
@@ -75,8 +78,8 @@ pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), 
             "cid          {}\nsize         {} ({})\nchunk size   {}\nmerkle root  {}\npool         {}\n{}\n\n{}",
             v.cid,
             v.size,
-            bytes(v.size),
-            bytes(u64::from(v.chunk_size)),
+            format_bytes(v.size),
+            format_bytes(u64::from(v.chunk_size)),
             v.merkle_root,
             v.pool,
             format_grades_view(&v.grades),
@@ -85,7 +88,10 @@ pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), 
     })
 }
 
-pub(crate) async fn chunk(context: &Context, command: ChunkCommand) -> Result<(), Failure> {
+pub(crate) async fn run_chunk_command(
+    context: &Context,
+    command: ChunkCommand,
+) -> Result<(), Failure> {
     let ChunkCommand::Show { cid } = command;
     let store = context.connect().await?;
     let views = store.chunk(cid).await?;

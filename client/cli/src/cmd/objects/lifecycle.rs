@@ -15,13 +15,13 @@ use crate::cmd::cluster::job::{describe, job_progress, wait_for_job};
 use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bucket, parse_bytes, parse_duration};
-use crate::cmd::render::fields;
-use crate::cmd::render::{describe_action, describe_effect};
+use crate::cmd::render::format_fields;
+use crate::cmd::render::{describe_lifecycle_action, describe_lifecycle_effect};
 use crate::exit::Outcome;
-use crate::output::{bytes, table};
+use crate::output::{format_bytes, table};
 
 #[derive(Debug, Args)]
-pub(crate) struct ObjectArgs {
+pub(crate) struct ObjectSelectionArgs {
     /// Name of the bucket.
     #[arg(value_parser = parse_bucket)]
     name: BucketName,
@@ -36,7 +36,7 @@ pub(crate) struct ObjectArgs {
     rate: Option<u64>,
 }
 
-impl ObjectArgs {
+impl ObjectSelectionArgs {
     fn selection(&self) -> Selection {
         let older_than_ms = self
             .older_than
@@ -61,7 +61,7 @@ impl ObjectArgs {
 #[derive(Debug, Args)]
 pub(crate) struct MoveArgs {
     #[command(flatten)]
-    objects: ObjectArgs,
+    objects: ObjectSelectionArgs,
     /// Pool to move the objects to.
     #[arg(long)]
     pool: PoolName,
@@ -79,7 +79,7 @@ pub(crate) enum LifecycleCommand {
     #[command(group(ArgGroup::new("action").required(true).args(["pool", "expire"])))]
     Set {
         #[command(flatten)]
-        objects: ObjectArgs,
+        objects: ObjectSelectionArgs,
         /// A name for the rule.
         id: String,
         /// Move the objects to this pool.
@@ -120,8 +120,9 @@ pub(crate) struct MoveForecast {
 
 impl MoveForecast {
     fn new(plan: MovePlan, capacity: &CapacityReport) -> Self {
-        let both_copies_ppm = capacity.ratio_with(plan.needed_bytes);
-        let ceiling = capacity.move_ceiling_ppm(plan.released_bytes > plan.needed_bytes, 0);
+        let both_copies_ppm = capacity.fullness_ppm_after_writing(plan.needed_bytes);
+        let ceiling =
+            capacity.max_fullness_ppm_for_moves(plan.released_bytes > plan.needed_bytes, 0);
         let peak_ppm = both_copies_ppm.min(ceiling).max(capacity.ratio_ppm);
 
         Self {
@@ -157,19 +158,19 @@ fn describe_forecast(forecast: &MoveForecast) -> String {
         "costs"
     };
 
-    fields([
+    format_fields([
         (
             "moves",
-            format!("{} object(s), {}", plan.objects, bytes(plan.bytes)),
+            format!("{} object(s), {}", plan.objects, format_bytes(plan.bytes)),
         ),
         (
             "needs",
-            format!("{} in the new pool", bytes(plan.needed_bytes)),
+            format!("{} in the new pool", format_bytes(plan.needed_bytes)),
         ),
-        ("releases", bytes(plan.released_bytes)),
+        ("releases", format_bytes(plan.released_bytes)),
         (
             change,
-            bytes(plan.released_bytes.abs_diff(plan.needed_bytes)),
+            format_bytes(plan.released_bytes.abs_diff(plan.needed_bytes)),
         ),
         ("peak", fullness(forecast.peak_ppm) + pause),
         ("afterwards", fullness(forecast.final_ppm)),
@@ -192,7 +193,7 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
     }
 
     let number = store.start_move(request).await?;
-    context.confirm(format!(
+    context.print_notice(format!(
         "started job {number}; follow it with `wmall job watch {number}`"
     ));
 
@@ -228,15 +229,15 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
         }
         LifecycleCommand::Rm { name, id } => {
             store.remove_rule(name, id.clone()).await?;
-            context.confirm(format!("removed rule {id}"));
+            context.print_notice(format!("removed rule {id}"));
         }
         LifecycleCommand::Ls { name } => {
             let row = |rule: &LifecycleRule| {
-                let action = describe_action(rule);
+                let action = describe_lifecycle_action(rule);
                 let rate = rule
                     .destination()
                     .and_then(|to| to.bytes_per_second)
-                    .map_or("-".into(), |rate| format!("{}/s", bytes(rate)));
+                    .map_or("-".into(), |rate| format!("{}/s", format_bytes(rate)));
                 vec![
                     rule.id.clone(),
                     rule.objects.prefix.clone(),
@@ -269,7 +270,7 @@ async fn set_rule(
     consent: Consent,
 ) -> Outcome {
     let plan: Option<RulePlan> = store.plan_rule(&bucket, &rule).await?;
-    let mut effect = describe_effect(&rule, plan);
+    let mut effect = describe_lifecycle_effect(&rule, plan);
     if rule.action == Action::Expire && store.versioning(bucket.clone()).await?.is_enabled() {
         effect += "; with versioning, that adds delete markers and frees no space";
     }
@@ -286,14 +287,15 @@ async fn set_rule(
     .await?;
 
     store.set_rule(bucket.clone(), rule.clone()).await?;
-    context.confirm(format!("set rule {} of bucket {bucket}: {effect}", rule.id));
+    context.print_notice(format!("set rule {} of bucket {bucket}: {effect}", rule.id));
 
     let mirrors = store.upkeep().await?.mirrors;
     if rule.action == Action::Expire && mirrors.iter().any(|mirror| mirror.bucket == bucket) {
-        context.confirm("note: an object expires only after the bucket's mirrors have copied it");
+        context
+            .print_notice("note: an object expires only after the bucket's mirrors have copied it");
     }
     if rule.age_ms(&store.bucket(bucket).await?.rules) > rule.objects.older_than_ms {
-        context.confirm(
+        context.print_notice(
             "note: the bucket's retention is longer, \
              and no object expires before its retention ends",
         );

@@ -7,7 +7,7 @@ use wmall_proto::{BucketName, ObjectName};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_bucket;
 use crate::exit::Failure;
-use crate::output::{Listing, bytes, time};
+use crate::output::{PagedListing, format_bytes, time};
 
 /// Number of entries per request, which is the metadata nodes' limit.
 const PAGE_SIZE: u64 = 1000;
@@ -72,7 +72,7 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     }
 
     let store = context.connect().await?;
-    let mut listing = Listing::new(context.format, &["size", "modified", "name", "cid"]);
+    let mut listing = PagedListing::new(context.format, &["size", "modified", "name", "cid"]);
     let mut after = after;
     let mut more = true;
 
@@ -92,7 +92,7 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
             }
         };
 
-        listing.page(&entries, object_row)?;
+        listing.print_page(&entries, object_row)?;
         remaining -= (entries.len() as u64).min(remaining);
         more = is_truncated;
         after = entries.last().map(|e| e.name().clone()).or(after);
@@ -113,7 +113,7 @@ fn object_row(entry: &ListEntry) -> Vec<String> {
     match entry {
         ListEntry::Object(ObjectEntry { name, record }) => {
             vec![
-                bytes(record.size),
+                format_bytes(record.size),
                 time(record.modified_ms),
                 name.to_string(),
                 record.file.to_string(),
@@ -135,7 +135,7 @@ async fn ls_removed(
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let columns = &["size", "removed", "until", "version", "name", "cid"];
-    let mut listing = Listing::new(context.format, columns);
+    let mut listing = PagedListing::new(context.format, columns);
     let mut more = true;
 
     while more && remaining > 0 {
@@ -144,7 +144,7 @@ async fn ls_removed(
             .trash(bucket.clone(), prefix.to_string(), after.clone(), page)
             .await?;
 
-        listing.page(&entries, removed_row)?;
+        listing.print_page(&entries, removed_version_row)?;
         remaining -= (entries.len() as u64).min(remaining);
         more = is_truncated;
         after = entries
@@ -164,7 +164,7 @@ async fn ls_removed(
     Ok(())
 }
 
-fn removed_row(entry: &TrashEntry) -> Vec<String> {
+fn removed_version_row(entry: &TrashEntry) -> Vec<String> {
     let object = &entry.record.object;
     let removed = time(entry.record.removed_ms);
     let due = if entry.record.due_ms == KEPT_MS {
@@ -176,7 +176,7 @@ fn removed_row(entry: &TrashEntry) -> Vec<String> {
     let name = entry.name.to_string();
 
     vec![
-        bytes(object.size),
+        format_bytes(object.size),
         removed,
         due,
         version,
@@ -192,7 +192,7 @@ async fn ls_versions(
     mut remaining: u64,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
-    let mut listing = Listing::new(
+    let mut listing = PagedListing::new(
         context.format,
         &[
             "size", "modified", "version", "latest", "lock", "name", "cid",
@@ -203,7 +203,7 @@ async fn ls_versions(
     while more && remaining > 0 {
         request.limit = remaining.min(PAGE_SIZE) as u32;
         let (entries, is_truncated) = store.versions(request.clone()).await?;
-        listing.page(&entries, version_row)?;
+        listing.print_page(&entries, version_row)?;
 
         remaining = remaining.saturating_sub(entries.len() as u64);
         more = is_truncated;
@@ -218,7 +218,7 @@ async fn ls_versions(
     listing.end()
 }
 
-fn show_lock(lock: &ObjectLock) -> String {
+fn format_object_lock(lock: &ObjectLock) -> String {
     let retention = lock.retention.map(|retention| match retention.until_ms {
         KEPT_MS => format!("{} forever", retention.mode.as_str()),
         until_ms => format!("{} until {}", retention.mode.as_str(), time(until_ms)),
@@ -241,11 +241,11 @@ fn version_row(entry: &VersionEntry) -> Vec<String> {
     let latest = if entry.is_latest { "yes" } else { "no" }.into();
     match &entry.kind {
         VersionKind::Object { record, lock, .. } => vec![
-            bytes(record.size),
+            format_bytes(record.size),
             time(record.modified_ms),
             version,
             latest,
-            show_lock(lock),
+            format_object_lock(lock),
             name,
             record.file.to_string(),
         ],

@@ -6,7 +6,7 @@ use wmall_transfer::migrate::{MigrationEvent, MigrationOptions, MigrationSummary
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::bytes;
+use crate::output::format_bytes;
 use crate::progress::ProgressDisplay;
 
 #[derive(Debug, clap::Args)]
@@ -49,7 +49,7 @@ pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Fai
         MigrationEvent::Copied { bytes } => bar.iter().for_each(|bar| bar.advance(bytes)),
         MigrationEvent::Importing => {
             bar = None;
-            context.confirm("importing objects, removed objects and pins");
+            context.print_notice("importing objects, removed objects and pins");
         }
     };
 
@@ -57,10 +57,10 @@ pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Fai
     let summary = migrate(client.clone(), options, &mut print).await?;
     client.close().await;
 
-    context.format.print(&summary, describe)
+    context.format.print(&summary, describe_migration)
 }
 
-fn describe(summary: &MigrationSummary) -> String {
+fn describe_migration(summary: &MigrationSummary) -> String {
     let outcome = match (summary.complete, summary.skipped_files) {
         (false, _) => "dry run: nothing was changed".into(),
         (true, 0) => "the migration is complete, and every file was verified".into(),
@@ -80,8 +80,8 @@ fn describe(summary: &MigrationSummary) -> String {
             format!(
                 "{} ({}; {} copied in this run)",
                 summary.files,
-                bytes(summary.bytes),
-                bytes(summary.copied_bytes)
+                format_bytes(summary.bytes),
+                format_bytes(summary.copied_bytes)
             ),
         ),
         ("objects", summary.objects.to_string()),

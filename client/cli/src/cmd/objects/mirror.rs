@@ -11,9 +11,9 @@ use wmall_proto::{BucketName, PoolName, RpcError};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bucket, parse_duration};
 use crate::exit::{Failure, Outcome};
-use crate::output::{bytes, printable};
+use crate::output::{format_bytes, printable};
 
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const DEFAULT_MAX_LAG: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -84,7 +84,11 @@ pub(crate) struct MirrorArgs {
 
 /// Opens the source or destination of a mirror: an `s3://` URL, or a bucket in the cluster that
 /// `config` describes.
-async fn open_side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcome<Side> {
+async fn open_source_or_destination(
+    context: &Context,
+    place: &str,
+    config: Option<PathBuf>,
+) -> Outcome<Side> {
     let on_s3 = place.strip_prefix("s3://");
     let place = on_s3.unwrap_or(place);
     let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
@@ -147,7 +151,8 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
     options.cache = cache_directory();
 
     let open = async |source: &str, suffix: &str| -> Outcome<Mirror> {
-        let source = open_side(context, source, args.source_config.clone()).await?;
+        let source =
+            open_source_or_destination(context, source, args.source_config.clone()).await?;
         let destination = format!(
             "{}{suffix}",
             args.dest
@@ -157,7 +162,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         );
         Ok(Mirror::new(
             source,
-            open_side(context, &destination, args.dest_config.clone()).await?,
+            open_source_or_destination(context, &destination, args.dest_config.clone()).await?,
             options.clone(),
         )?)
     };
@@ -191,16 +196,16 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
             let _ = failure.report(context.format);
         }
 
-        tokio::time::sleep(args.interval.max(MIN_INTERVAL)).await;
+        tokio::time::sleep(args.interval.max(MIN_WATCH_INTERVAL)).await;
         outcome = match mirror.pass().await {
-            Ok(summary) if is_uneventful(&summary) && !has_failed => Ok(()),
+            Ok(summary) if has_nothing_to_report(&summary) && !has_failed => Ok(()),
             Ok(summary) => report_pass(context, &summary, &args),
             Err(error) => Err(error.into()),
         };
     }
 }
 
-fn is_uneventful(summary: &MirrorSummary) -> bool {
+fn has_nothing_to_report(summary: &MirrorSummary) -> bool {
     summary.copied + summary.updated + summary.removed + summary.newer + summary.failed == 0
 }
 
@@ -211,7 +216,7 @@ async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &Mirro
     let ChainExtent {
         complete, highest, ..
     } = limit_to_complete_blocks(&mut mirrors).await?;
-    context.confirm(format!("the copy is complete up to block {complete}"));
+    context.print_notice(format!("the copy is complete up to block {complete}"));
     if highest > complete {
         eprintln!(
             "warning: the chain had reached block {highest}; the blocks after {complete} are left out"
@@ -233,7 +238,7 @@ fn report_pass(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) ->
         failed,
         ..
     } = summary;
-    let size = bytes(summary.bytes);
+    let size = format_bytes(summary.bytes);
     let note = if args.dry_run { "dry run: " } else { "" };
 
     let failures = summary
@@ -372,7 +377,7 @@ async fn forget(context: &Context, bucket: BucketName) -> Outcome {
         store
             .report_mirror(mirror.bucket, mirror.name.clone(), None)
             .await?;
-        context.confirm(format!("forgot the mirror {}", mirror.name));
+        context.print_notice(format!("forgot the mirror {}", mirror.name));
     }
 
     store.close().await;

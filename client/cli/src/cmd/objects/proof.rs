@@ -8,7 +8,7 @@ use wmall_proto::FileId;
 use wmall_proto::chunk::MAX_CHUNK_SIZE;
 
 use crate::cmd::context::Context;
-use crate::cmd::parse::parse_file;
+use crate::cmd::parse::parse_file_id;
 use crate::exit::Failure;
 use crate::output::line;
 
@@ -18,7 +18,7 @@ const MAX_PROOF_BYTES: u64 = 1 << 20;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ProofArgs {
     /// Content id (CID) of the file.
-    #[arg(value_parser = parse_file)]
+    #[arg(value_parser = parse_file_id)]
     pub(crate) cid: FileId,
     /// Index of the chunk within the file, starting at 0.
     #[arg(long, value_name = "I")]
@@ -51,7 +51,7 @@ pub(crate) struct VerifyProofArgs {
     /// Proof file, as written by `wmall proof`.
     pub(crate) proof: PathBuf,
     /// Content id (CID) of the file that the chunk should be part of.
-    #[arg(long, value_parser = parse_file)]
+    #[arg(long, value_parser = parse_file_id)]
     pub(crate) cid: FileId,
     /// File that contains the chunk's bytes. They are verified against the proof too.
     #[arg(long, value_name = "CHUNKFILE")]
@@ -59,7 +59,7 @@ pub(crate) struct VerifyProofArgs {
 }
 
 pub(crate) fn verify_proof(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<(), Failure> {
-    let text = read_limited(proof, MAX_PROOF_BYTES)?;
+    let text = read_file_within_limit(proof, MAX_PROOF_BYTES)?;
     let parsed: InclusionProof = serde_json::from_slice(&text).map_err(|e| {
         Failure::check(
             "bad_proof",
@@ -68,7 +68,10 @@ pub(crate) fn verify_proof(proof: &Path, cid: FileId, data: Option<&Path>) -> Re
     })?;
 
     let verdict = match data {
-        Some(path) => parsed.verify_bytes(cid, &read_limited(path, u64::from(MAX_CHUNK_SIZE))?),
+        Some(path) => parsed.verify_bytes(
+            cid,
+            &read_file_within_limit(path, u64::from(MAX_CHUNK_SIZE))?,
+        ),
         None => parsed.verify(cid),
     };
     verdict.map_err(|e| Failure::check("bad_proof", e.to_string()))?;
@@ -85,7 +88,7 @@ pub(crate) fn verify_proof(proof: &Path, cid: FileId, data: Option<&Path>) -> Re
     ))
 }
 
-fn read_limited(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
+fn read_file_within_limit(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
     let failed = |e: std::io::Error| Failure::local(format!("cannot read {}", path.display()), &e);
     let length = std::fs::metadata(path).map_err(failed)?.len();
     if length > limit {

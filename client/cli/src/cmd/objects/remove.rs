@@ -7,10 +7,10 @@ use wmall_proto::FileId;
 use wmall_proto::rpc::Condition;
 use wmall_transfer::tree::{ALL_VERSIONS, PrefixChange};
 
-use super::tree::{self, parse_remote};
+use super::tree::{self, parse_remote_prefix};
 use crate::cmd::consent;
 use crate::cmd::context::Context;
-use crate::cmd::parse::{parse_file, source_or_prefix, suggest_recursive};
+use crate::cmd::parse::{parse_file_id, parse_source_or_suggest_recursive, suggest_recursive};
 use crate::exit::Failure;
 
 #[derive(Debug, clap::Args)]
@@ -34,7 +34,7 @@ pub(crate) struct RmArgs {
     #[arg(long, conflicts_with = "if_match")]
     removed: bool,
     /// Remove the object only if it currently refers to the file with this CID.
-    #[arg(long, value_name = "CID", value_parser = parse_file)]
+    #[arg(long, value_name = "CID", value_parser = parse_file_id)]
     pub(crate) if_match: Option<FileId>,
 }
 
@@ -51,19 +51,19 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
     } = args;
 
     if recursive && removed {
-        let remote = parse_remote(&source)?;
+        let remote = parse_remote_prefix(&source)?;
         let warning = format!("This permanently deletes every removed version under {source}.");
         consent::require_confirmation(yes || dry_run, &warning, "add --yes").await?;
 
-        tree::change(context, remote, PrefixChange::PurgeRemoved, dry_run).await?;
+        tree::apply_prefix_change(context, remote, PrefixChange::PurgeRemoved, dry_run).await?;
         if !dry_run {
-            context.confirm("these versions are purged, and cannot be restored");
+            context.print_notice("these versions are purged, and cannot be restored");
         }
         return Ok(());
     }
 
     if recursive {
-        let remote = parse_remote(&source)?;
+        let remote = parse_remote_prefix(&source)?;
         let warning = format!("This permanently deletes every object under {source}.");
         consent::require_confirmation(
             yes || dry_run || !purge,
@@ -71,11 +71,12 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
             "add --yes, or omit --purge",
         )
         .await?;
-        return tree::change(context, remote, PrefixChange::Remove { purge }, dry_run).await;
+        return tree::apply_prefix_change(context, remote, PrefixChange::Remove { purge }, dry_run)
+            .await;
     }
 
     let text = &source;
-    let source = source_or_prefix(&source)?;
+    let source = parse_source_or_suggest_recursive(&source)?;
     let condition = if_match.map_or(Condition::None, Condition::Match);
 
     let store = context.connect().await?;
@@ -138,10 +139,11 @@ pub(crate) async fn undelete(context: &Context, args: UndeleteArgs) -> Result<()
 
     if recursive {
         let action = PrefixChange::Restore(versions.unwrap_or(ALL_VERSIONS));
-        return tree::change(context, parse_remote(&source)?, action, dry_run).await;
+        return tree::apply_prefix_change(context, parse_remote_prefix(&source)?, action, dry_run)
+            .await;
     }
 
-    let source = source_or_prefix(&source)?;
+    let source = parse_source_or_suggest_recursive(&source)?;
     let store = context.connect().await?;
     match source {
         Source::Object(bucket, name) => store.restore(bucket, name, version).await?,

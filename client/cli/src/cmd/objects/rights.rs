@@ -56,7 +56,7 @@ fn permission_parser() -> impl TypedValueParser<Value = Permission> {
     })
 }
 
-fn row(right: &Right) -> Vec<String> {
+fn access_right_row(right: &Right) -> Vec<String> {
     vec![
         right
             .user
@@ -86,7 +86,10 @@ pub(super) async fn run(context: &Context, store: &Client, command: RightsComman
             return context
                 .format
                 .print(&store.sharing(name).await?.rights, |rights| {
-                    table(&["user", "names", "permissions"], rights.iter().map(row))
+                    table(
+                        &["user", "names", "permissions"],
+                        rights.iter().map(access_right_row),
+                    )
                 });
         }
     };
@@ -104,6 +107,6 @@ pub(super) async fn run(context: &Context, store: &Client, command: RightsComman
     store
         .configure(args.name.clone(), Setting::Right(right))
         .await?;
-    context.confirm(format!("changed the rights of bucket {}", args.name));
+    context.print_notice(format!("changed the rights of bucket {}", args.name));
     Ok(())
 }

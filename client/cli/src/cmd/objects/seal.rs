@@ -110,7 +110,7 @@ fn own_identity_dir(context: &Context) -> Result<PathBuf, Failure> {
     Ok(ClientConfig::load_for_store(&context.config_file()?)?.identity_dir)
 }
 
-pub(super) async fn init(
+pub(super) async fn seal_bucket(
     context: &Context,
     store: &Client,
     bucket: &BucketName,
@@ -121,11 +121,15 @@ pub(super) async fn init(
             &load_or_create_reader_key(&own_identity_dir(context)?)?,
         )
         .await?;
-    context.confirm(format!("sealed bucket {bucket}"));
+    context.print_notice(format!("sealed bucket {bucket}"));
     Ok(())
 }
 
-async fn show(context: &Context, store: &Client, bucket: &BucketName) -> Result<(), Failure> {
+async fn show_keyring(
+    context: &Context,
+    store: &Client,
+    bucket: &BucketName,
+) -> Result<(), Failure> {
     let keyring = store.keyring(bucket).await?;
     let key = ReaderKey::load(&own_identity_dir(context)?).ok().flatten();
     let secrets = keyring
@@ -189,14 +193,16 @@ pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), F
             return context.format.print(&shown, |shown| shown.reader.clone());
         }
         SealCommand::Init { bucket } => {
-            return init(context, &context.connect().await?, &bucket).await;
+            return seal_bucket(context, &context.connect().await?, &bucket).await;
         }
         SealCommand::Show { bucket } => {
-            return show(context, &context.connect().await?, &bucket).await;
+            return show_keyring(context, &context.connect().await?, &bucket).await;
         }
         SealCommand::Reencrypt(args) => return reencrypt(context, args).await,
-        SealCommand::Restore { bucket, from } => return restore(context, &bucket, from).await,
-        SealCommand::Accept { bucket } => return accept(context, &bucket).await,
+        SealCommand::Restore { bucket, from } => {
+            return restore_keyring(context, &bucket, from).await;
+        }
+        SealCommand::Accept { bucket } => return accept_recreated_bucket(context, &bucket).await,
         SealCommand::Add(args) => (
             args.bucket,
             KeyringChange::Add(args.readers),
@@ -218,16 +224,16 @@ pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), F
     store.change_keyring(&bucket, change.clone()).await?;
     store.close().await;
 
-    context.confirm(format!("{done} bucket {bucket}"));
+    context.print_notice(format!("{done} bucket {bucket}"));
     if matches!(change, KeyringChange::Rotate(_)) {
-        context.confirm(format!(
+        context.print_notice(format!(
             "existing objects and removed versions keep their key until `wmall seal reencrypt {bucket}`"
         ));
     }
     Ok(())
 }
 
-async fn restore(
+async fn restore_keyring(
     context: &Context,
     bucket: &BucketName,
     from: Option<PathBuf>,
@@ -239,18 +245,18 @@ async fn restore(
     }
     store.close().await;
 
-    context.confirm(format!(
+    context.print_notice(format!(
         "bucket {bucket} has all keys of the copy; check its readers with `wmall seal show {bucket}`"
     ));
     Ok(())
 }
 
 /// Trusts the keyring of a bucket that was recreated. Keeps the earlier keyring under another name.
-async fn accept(context: &Context, bucket: &BucketName) -> Result<(), Failure> {
+async fn accept_recreated_bucket(context: &Context, bucket: &BucketName) -> Result<(), Failure> {
     let store = context.connect().await?;
-    show(context, &store, bucket).await?;
+    show_keyring(context, &store, bucket).await?;
     if let Some(kept) = store.set_keyring_aside(bucket)? {
-        context.confirm(format!("the earlier keyring is kept as {}", kept.display()));
+        context.print_notice(format!("the earlier keyring is kept as {}", kept.display()));
     }
 
     // As a side effect, `seal_keys` saves a local copy of the new keyring if this client is one of

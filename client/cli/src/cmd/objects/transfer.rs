@@ -13,9 +13,9 @@ use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{ErrorCode, FileId, ObjectName, PoolName, RpcError, Scheme};
 
 pub(crate) use self::download::{GetArgs, get};
-use super::tree::{self, parse_remote};
+use super::tree::{self, parse_remote_prefix};
 use crate::cmd::context::Context;
-use crate::cmd::parse::{parse_bytes, parse_file, parse_object};
+use crate::cmd::parse::{parse_bytes, parse_file_id, parse_object};
 use crate::exit::Failure;
 use crate::format::Format;
 use crate::output;
@@ -48,7 +48,7 @@ pub(crate) struct PutArgs {
     #[arg(long, requires = "object")]
     pub(crate) if_absent: bool,
     /// Replace the object only if it currently refers to the file with this CID.
-    #[arg(long, value_name = "CID", value_parser = parse_file, requires = "object", conflicts_with = "if_absent")]
+    #[arg(long, value_name = "CID", value_parser = parse_file_id, requires = "object", conflicts_with = "if_absent")]
     pub(crate) if_match: Option<FileId>,
 }
 
@@ -80,7 +80,7 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
         ack: args.ack.into(),
         pool: args.pool,
         scheme: args.scheme,
-        condition: condition(args.if_absent, args.if_match),
+        condition: put_precondition(args.if_absent, args.if_match),
         ..PutOptions::default()
     };
 
@@ -94,18 +94,24 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
 
     match target {
         Some(target) if args.recursive && args.object.is_empty() => {
-            tree::put(context, args.file, parse_remote(&target)?, options).await
+            tree::put_directory(context, args.file, parse_remote_prefix(&target)?, options).await
         }
         _ if args.recursive => Err(Failure::usage("-r uploads one directory at a time")),
         target if args.object.is_empty() => {
-            put_one(context, &args.file, target.as_deref(), options).await
+            put_single_file(context, &args.file, target.as_deref(), options).await
         }
         _ if args.if_match.is_some() => Err(Failure::usage("--if-match applies to only one file")),
         Some(target) if target.ends_with('/') => {
             let files = [args.file]
                 .into_iter()
                 .chain(args.object.into_iter().map(PathBuf::from));
-            tree::put_files(context, files.collect(), parse_remote(&target)?, options).await
+            tree::put_files(
+                context,
+                files.collect(),
+                parse_remote_prefix(&target)?,
+                options,
+            )
+            .await
         }
         _ => Err(Failure::usage(
             "with several files, the last argument must be BUCKET/PREFIX/, with the final slash",
@@ -114,7 +120,7 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
 }
 
 /// Uploads a file, and prints its CID alone on the last line.
-async fn put_one(
+async fn put_single_file(
     context: &Context,
     path: &Path,
     target: Option<&str>,
@@ -160,19 +166,19 @@ async fn put_one(
     store.close().await;
 
     if summary.known_chunks > 0 {
-        context.confirm(format!(
+        context.print_notice(format!(
             "{} of {} chunks were already in the cluster",
             summary.known_chunks, summary.chunks
         ));
     }
-    stored.inspect(|stored| context.confirm(stored));
+    stored.inspect(|stored| context.print_notice(stored));
     match context.format {
         Format::Table => output::line(&summary.id.to_string()),
         format => format.print(&summary, |_| String::new()),
     }
 }
 
-fn condition(absent: bool, file: Option<FileId>) -> Condition {
+fn put_precondition(absent: bool, file: Option<FileId>) -> Condition {
     match file {
         Some(file) => Condition::Match(file),
         None if absent => Condition::Absent,

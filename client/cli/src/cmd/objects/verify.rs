@@ -31,7 +31,7 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
     drop(bar);
     store.close().await;
 
-    context.format.print(&report, describe)?;
+    context.format.print(&report, describe_verify_report)?;
     match (report.is_good(), report.is_complete()) {
         (true, true) => return Ok(()),
         (true, false) => {
@@ -54,7 +54,7 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
         .hint("`wmall chunk show` lists the disks that store a chunk"))
 }
 
-fn describe(report: &VerifyReport) -> String {
+fn describe_verify_report(report: &VerifyReport) -> String {
     let mut text = format!(
         "{} chunks: {} stable, {} warning, {} danger, {} unavailable, {} lost\npieces: {} confirmed by \
          their disks, {} read and good, {} bad, {} could not be checked; {} known to be absent",

@@ -151,7 +151,7 @@ async fn relay_once(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Ou
     Ok(counts)
 }
 
-async fn relay(
+async fn relay_transfers(
     context: &Context,
     chains: (&ChainClient, &ChainClient),
     key: &KeyFile,
@@ -196,7 +196,7 @@ async fn relay(
     }
 }
 
-async fn list(context: &Context, chain: &ChainClient) -> Outcome {
+async fn list_bridges(context: &Context, chain: &ChainClient) -> Outcome {
     let peers = chain.peers().await?;
     let mut links = Vec::new();
     for peer in &peers {
@@ -219,7 +219,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         let side = if peer.is_voucher {
             format!("issues {}", labels.name(peer.asset))
         } else {
-            format!("locks {}", labels.show(peer.asset, peer.locked))
+            format!("locks {}", labels.format_amount(peer.asset, peer.locked))
         };
         let link = shown.links.iter().find(|link| link.peer == peer.chain);
         let pause = if link.is_some_and(|link| link.is_paused) {
@@ -239,7 +239,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             .peers
             .iter()
             .find(|peer| peer.chain == pending.peer)
-            .map(|peer| labels.show(peer.asset, pending.units));
+            .map(|peer| labels.format_amount(peer.asset, pending.units));
         vec![
             pending.id.to_string(),
             short(pending.peer),
@@ -288,14 +288,14 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
                 Some(body) => body,
                 None => peer.connection(side(chain, &peer, lock, vouchers, symbol).await?),
             };
-            propose(context, chain, body, &out).await
+            draft_and_save_decision(context, chain, body, &out).await
         }
         BridgeCommand::Repoint { peer, out } => {
             let none = || {
                 Failure::usage("no bridge of this chain trusts a predecessor of the peer")
                     .hint("`wmall bridge ls` lists the bridges")
             };
-            propose(
+            draft_and_save_decision(
                 context,
                 chain,
                 chain
@@ -307,7 +307,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             .await
         }
         BridgeCommand::Pause { peer, out } | BridgeCommand::Resume { peer, out } => {
-            propose(
+            draft_and_save_decision(
                 context,
                 chain,
                 Act::Pause {
@@ -329,7 +329,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
         } => {
             let other = open_peer(peer)?;
             let peer = other.genesis().id().0.0;
-            let to = to.checked(chain).await?;
+            let to = to.checked_account_id(chain).await?;
             let (_, units) = amount
                 .resolve(chain, &AssetArg::Id(chain.peer(&peer).await?.asset))
                 .await?;
@@ -359,7 +359,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             .await
         }
         BridgeCommand::Relay { peer, watch, sign } => {
-            relay(
+            relay_transfers(
                 context,
                 (chain, &open_peer(peer)?),
                 &load_key_file(&sign.key)?,
@@ -367,7 +367,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             )
             .await
         }
-        BridgeCommand::Ls => list(context, chain).await,
+        BridgeCommand::Ls => list_bridges(context, chain).await,
     }
 }
 

@@ -141,7 +141,7 @@ fn save_channel_config(
 }
 
 /// Fails if this client already has a different channel with this name.
-fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome {
+fn check_channel_name_available(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome {
     let file = channel_config_path(context, name)?;
     if file.exists()
         && Some(context.with_config(file.clone()).chain()?.genesis().id())
@@ -158,7 +158,7 @@ fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome 
 
 /// Sets up a new channel member's validator in `dir`. Also writes the file `ready`, the validator's
 /// signed request to join the validator set, which the channel's council needs to add it.
-async fn join(
+async fn join_channel(
     context: &Context,
     genesis: &Path,
     dir: &Path,
@@ -178,8 +178,8 @@ async fn join(
     let name = name.as_str();
 
     let copy = GenesisFiles::new(&dir.join("genesis"));
-    let user = init::store_name(Some(name), &validator.name)?;
-    check_name(context, name, &files)?;
+    let user = init::store_user_name(Some(name), &validator.name)?;
+    check_channel_name_available(context, name, &files)?;
     let file = dir.join("validator.toml");
     if copy.exists() && copy.load().map_err(|e| setup_failure(&e))?.id() != id
         || file.exists() && !copy.exists()
@@ -252,7 +252,7 @@ async fn join(
     let key = load_key_file(&config.raw.key)?;
     let request = dir.join("ready");
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
-    replace(
+    replace_file_atomically(
         &request,
         &encode(&Ready::sign(
             &id,
@@ -312,7 +312,7 @@ async fn read_channel(context: &Context, config: PathBuf) -> Channel {
     shown
 }
 
-async fn list(context: &Context) -> Outcome {
+async fn list_channels(context: &Context) -> Outcome {
     let entries = std::fs::read_dir(channels_dir(context)?)
         .into_iter()
         .flatten()
@@ -359,7 +359,7 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
         ChannelCommand::Create { name, chain } => {
             let genesis = chain.dir.join("genesis");
             let validators = chain.validators.clone();
-            check_name(context, name.as_str(), &GenesisFiles::new(&genesis))?;
+            check_channel_name_available(context, name.as_str(), &GenesisFiles::new(&genesis))?;
             init::init(context, chain, Some(name.as_str())).await?;
             save_channel_config(context, name.as_str(), &genesis, &validators)
         }
@@ -368,7 +368,7 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
             dir,
             validator,
             epoch,
-        } => join(context, &genesis, &dir, &validator, epoch).await,
+        } => join_channel(context, &genesis, &dir, &validator, epoch).await,
         ChannelCommand::Leave {
             name,
             validator,
@@ -392,12 +392,12 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
             };
             council::run(&channel, &channel.chain()?, seats).await?;
 
-            context.confirm(format!(
+            context.print_notice(format!(
                 "sign and submit it with `--config {}`; then revoke the member's store identity, RPC tokens and entries in `followers.allow`",
                 file.display()
             ));
             Ok(())
         }
-        ChannelCommand::Ls => list(context).await,
+        ChannelCommand::Ls => list_channels(context).await,
     }
 }

@@ -7,13 +7,13 @@ use wmall_chain_runtime::credentials::{
 };
 use wmall_client::CredentialFile;
 
-use super::hidden::MoveArgs;
+use super::hidden::AssetPaymentArgs;
 use crate::cmd::chain::prelude::*;
 use crate::cmd::chain::transaction::execute_proven;
 use crate::cmd::files::{read_at_most, write_secret};
 
-const MAX_FILE_BYTES: u64 = 64 << 10;
-const MAX_HOLDERS: usize = 64;
+const MAX_CREDENTIAL_FILE_BYTES: u64 = 64 << 10;
+const MAX_HOLDERS_PER_CERTIFICATION: usize = 64;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PurposeArgs {
@@ -25,7 +25,7 @@ pub(crate) struct PurposeArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct OpenArgs {
+pub(crate) struct OpenPurposeArgs {
     /// Name of the new purpose.
     name: String,
     /// The issuer whose credentials count: an address, id or key file.
@@ -109,7 +109,7 @@ pub(crate) enum CredentialCommand {
     #[command(
         after_help = "wmall credential open menu --issuer $ACCOUNT --require level=gold --option tea --option noodles --key shop.key"
     )]
-    Open(OpenArgs),
+    Open(OpenPurposeArgs),
     /// Take back what is left of the budget of one of your purposes. The purpose stays open.
     #[command(after_help = "wmall credential return-budget menu --key shop.key")]
     ReturnBudget {
@@ -139,14 +139,14 @@ pub(crate) enum CredentialCommand {
         #[command(flatten)]
         purpose: PurposeArgs,
         #[command(flatten)]
-        payment: MoveArgs,
+        payment: AssetPaymentArgs,
     },
     /// As a session, cast your pseudonym's only vote.
     #[command(after_help = "wmall credential vote $ACCOUNT menu tea --key session.key")]
     Vote {
         #[command(flatten)]
         purpose: PurposeArgs,
-        /// The option, as `show` lists it.
+        /// The option, as `show_purpose` lists it.
         option: String,
         #[command(flatten)]
         execute: ExecuteArgs,
@@ -165,7 +165,7 @@ pub(crate) struct ShownPurpose {
 }
 
 impl PurposeArgs {
-    fn id(self) -> Outcome<PurposeId> {
+    fn into_purpose_id(self) -> Outcome<PurposeId> {
         Ok(PurposeId {
             owner: account_id_of(self.owner)?,
             name: self.name,
@@ -207,9 +207,9 @@ async fn certification_body(
     week: u64,
     is_plain: bool,
 ) -> Outcome<Body> {
-    if holders.len() > MAX_HOLDERS {
+    if holders.len() > MAX_HOLDERS_PER_CERTIFICATION {
         return Err(Failure::usage(format!(
-            "one command certifies at most {MAX_HOLDERS} holders"
+            "one command certifies at most {MAX_HOLDERS_PER_CERTIFICATION} holders"
         )));
     }
 
@@ -239,8 +239,8 @@ async fn certification_body(
     Ok(Act::Certify { certificates }.body())
 }
 
-async fn open_purpose(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
-    let OpenArgs {
+async fn open_purpose(context: &Context, chain: &ChainClient, args: OpenPurposeArgs) -> Outcome {
+    let OpenPurposeArgs {
         name,
         issuer,
         require,
@@ -279,7 +279,7 @@ async fn open_purpose(context: &Context, chain: &ChainClient, args: OpenArgs) ->
     execute(context, chain, Act::Open { name, terms }.body(), &args).await
 }
 
-async fn fetch(
+async fn fetch_credential(
     context: &Context,
     chain: &ChainClient,
     issuer: AccountId,
@@ -290,7 +290,7 @@ async fn fetch(
     write_secret(out, &file.to_bytes())?;
 
     for certificate in file.certificates() {
-        context.confirm(format!(
+        context.print_notice(format!(
             "saved {:?}, valid until {}",
             certificate.values,
             time(end_of_week(certificate.week))
@@ -299,20 +299,20 @@ async fn fetch(
     Ok(())
 }
 
-async fn enrol(
+async fn enrol_pseudonym(
     context: &Context,
     chain: &ChainClient,
     purpose: PurposeId,
     file: &Path,
     args: &ExecuteArgs,
 ) -> Outcome {
-    let credential =
-        CredentialFile::read(&read_at_most(file, MAX_FILE_BYTES)?).ok_or_else(|| {
+    let credential = CredentialFile::read(&read_at_most(file, MAX_CREDENTIAL_FILE_BYTES)?)
+        .ok_or_else(|| {
             Failure::usage(format!("{} is not a valid credential", file.display()))
                 .hint("save it again with `wmall credential fetch`")
         })?;
 
-    let payers = args.payers()?;
+    let payers = args.sender_and_fee_payer_accounts()?;
     if credential
         .certificates()
         .iter()
@@ -331,7 +331,7 @@ async fn enrol(
     .await
 }
 
-async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome {
+async fn show_purpose(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome {
     let purpose = chain.purpose(id).await?;
     let attributes = chain.issuer(&purpose.terms.issuer).await?.attributes;
 
@@ -355,8 +355,8 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
         let labels = AssetLabels::fetch(chain, [asset]).await;
         lines.push(format!(
             "allowance  {}, with {} left",
-            labels.show(asset, units),
-            labels.show(asset, budget)
+            labels.format_amount(asset, units),
+            labels.format_amount(asset, budget)
         ));
     }
 
@@ -378,16 +378,19 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
     )
 }
 
-/// Returns the chain client for a command. `enrol`, `vote` and `pay` are signed with a pseudonym's
+/// Returns the chain client for a command. `enrol_pseudonym`, `vote` and `pay` are signed with a pseudonym's
 /// session key. For these, the client proves to validators that it holds that key, so it needs only
 /// a visitor's access token.
-fn client_for(context: &Context, command: &CredentialCommand) -> Outcome<ChainClient> {
+fn chain_client_for_command(
+    context: &Context,
+    command: &CredentialCommand,
+) -> Outcome<ChainClient> {
     let chain = context.chain()?;
     let session = match command {
         CredentialCommand::Enrol { execute, .. }
         | CredentialCommand::Vote { execute, .. }
         | CredentialCommand::Pay {
-            payment: MoveArgs { execute, .. },
+            payment: AssetPaymentArgs { execute, .. },
             ..
         } => execute.key().ok(),
         _ => None,
@@ -401,7 +404,7 @@ fn client_for(context: &Context, command: &CredentialCommand) -> Outcome<ChainCl
 }
 
 pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcome {
-    let chain = &client_for(context, &command)?;
+    let chain = &chain_client_for_command(context, &command)?;
     let (body, args) = match command {
         CredentialCommand::Issuer {
             attributes,
@@ -432,7 +435,7 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
         CredentialCommand::Pay {
             purpose,
             payment:
-                MoveArgs {
+                AssetPaymentArgs {
                     amount,
                     asset,
                     reference,
@@ -442,7 +445,7 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
             let (asset, units) = amount.resolve(chain, &asset).await?;
             (
                 Act::Pay {
-                    purpose: purpose.id()?,
+                    purpose: purpose.into_purpose_id()?,
                     asset,
                     units,
                     reference: reference.unwrap_or_default(),
@@ -456,7 +459,7 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
             option,
             execute,
         } => {
-            let purpose = purpose.id()?;
+            let purpose = purpose.into_purpose_id()?;
             let options = chain.purpose(&purpose).await?.terms.options;
             let index = options.iter().position(|known| *known == option);
             let index = index.ok_or_else(|| {
@@ -474,7 +477,7 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
             )
         }
         CredentialCommand::Fetch { issuer, out, sign } => {
-            return fetch(context, chain, account_id_of(issuer)?, &sign.key, &out).await;
+            return fetch_credential(context, chain, account_id_of(issuer)?, &sign.key, &out).await;
         }
         CredentialCommand::ReturnBudget { name, execute } => {
             (Act::ReturnBudget { name }.body(), execute)
@@ -485,9 +488,18 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
             credential,
             execute,
         } => {
-            return enrol(context, chain, purpose.id()?, &credential, &execute).await;
+            return enrol_pseudonym(
+                context,
+                chain,
+                purpose.into_purpose_id()?,
+                &credential,
+                &execute,
+            )
+            .await;
         }
-        CredentialCommand::Show(purpose) => return show(context, chain, &purpose.id()?).await,
+        CredentialCommand::Show(purpose) => {
+            return show_purpose(context, chain, &purpose.into_purpose_id()?).await;
+        }
     };
 
     execute(context, chain, body, &args).await

@@ -13,7 +13,7 @@ use crate::cmd::chain::prelude::*;
 use crate::cmd::chain::transaction::{execute_proven, print_repeated};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct MoveArgs {
+pub(crate) struct AssetPaymentArgs {
     #[command(flatten)]
     pub(super) amount: AmountArgs,
     /// Symbol or id of the asset.
@@ -46,7 +46,7 @@ pub(crate) enum HiddenCommand {
     },
     /// Move an amount from your public balance to your hidden one. This amount is public.
     #[command(after_help = "wmall hidden shield --amount 100 --asset TEA --key alice.key")]
-    Shield(MoveArgs),
+    Shield(AssetPaymentArgs),
     /// Pay a hidden amount. The two accounts stay visible.
     #[command(
         after_help = "wmall hidden transfer $ACCOUNT --amount 12.50 --asset TEA --key alice.key"
@@ -55,11 +55,11 @@ pub(crate) enum HiddenCommand {
         /// Address or id of the recipient, who must have run `wmall private register`.
         to: Recipient,
         #[command(flatten)]
-        args: MoveArgs,
+        args: AssetPaymentArgs,
     },
     /// Move an amount from your hidden balance to your public one. This amount is public.
     #[command(after_help = "wmall hidden unshield --amount 10 --asset TEA --key bob.key")]
-    Unshield(MoveArgs),
+    Unshield(AssetPaymentArgs),
     /// Recover your notes from the chain, and show their sum.
     #[command(after_help = "wmall hidden balance --asset TEA --key bob.key")]
     Balance {
@@ -106,7 +106,12 @@ pub(crate) struct Audit {
     signed: bool,
 }
 
-async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: MoveArgs) -> Outcome {
+async fn send_hidden_payment(
+    context: &Context,
+    chain: &ChainClient,
+    payment: Payment,
+    args: AssetPaymentArgs,
+) -> Outcome {
     let key = args.execute.key()?;
     let (asset, units) = args.amount.resolve(chain, &args.asset).await?;
     if units == 0 || args.execute.shared_account().is_some() {
@@ -149,7 +154,7 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
         return print_repeated(context, chain, &first).await;
     }
 
-    if payment == Payment::Shield && args.execute.payers()?.len() == 1 {
+    if payment == Payment::Shield && args.execute.sender_and_fee_payer_accounts()?.len() == 1 {
         ensure_registered(context, chain, &key).await?;
     }
 
@@ -164,7 +169,12 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
     .await
 }
 
-async fn balance(context: &Context, chain: &ChainClient, asset: AssetId, key: &KeyFile) -> Outcome {
+async fn show_hidden_balance(
+    context: &Context,
+    chain: &ChainClient,
+    asset: AssetId,
+    key: &KeyFile,
+) -> Outcome {
     let pool = chain.pool(asset).await?;
     let mut notes = chain.notes(key).await?;
     let labels = AssetLabels::fetch(chain, [asset]).await;
@@ -179,21 +189,21 @@ async fn balance(context: &Context, chain: &ChainClient, asset: AssetId, key: &K
             let row = |note: &OwnNote| {
                 vec![
                     note.id.to_string(),
-                    labels.show(asset, note.units),
+                    labels.format_amount(asset, note.units),
                     note.from.address(),
                 ]
             };
             let notes = table(&["note", "amount", "from"], notes.iter().map(row));
             format!(
                 "{notes}\nhidden balance: {}, of {} in the pool",
-                labels.show(asset, units),
-                labels.show(asset, pool.total)
+                labels.format_amount(asset, units),
+                labels.format_amount(asset, pool.total)
             )
         },
     )
 }
 
-async fn audit(
+async fn audit_payment_draft(
     context: &Context,
     chain: &ChainClient,
     file: &Path,
@@ -238,12 +248,12 @@ async fn audit(
             let public = [("shields  ", shield), ("unshields", unshield)]
                 .into_iter()
                 .filter(|(_, units)| **units > 0);
-            let public =
-                public.map(|(verb, units)| format!("{verb}  {}\n", labels.show(asset, *units)));
+            let public = public
+                .map(|(verb, units)| format!("{verb}  {}\n", labels.format_amount(asset, *units)));
             let notes = notes.iter().map(|note| {
                 format!(
                     "pays       {} to {}\n",
-                    labels.show(asset, note.units),
+                    labels.format_amount(asset, note.units),
                     note.owner.address()
                 )
             });
@@ -261,7 +271,9 @@ async fn audit(
         },
     )?;
 
-    signed.map_or(Ok(()), |signed| replace(file, &encode(&signed)))
+    signed.map_or(Ok(()), |signed| {
+        replace_file_atomically(file, &encode(&signed))
+    })
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenCommand) -> Outcome {
@@ -273,7 +285,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
             execute: args,
         } => {
             let auditor = match auditor {
-                Some(auditor) => Some(auditor.checked(chain).await?),
+                Some(auditor) => Some(auditor.checked_account_id(chain).await?),
                 None => None,
             };
             if let Some(auditor) = &auditor {
@@ -284,7 +296,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
             let asset = asset.id(chain).await?;
             let body = Act::Enable { asset, auditor }.body();
             match out {
-                Some(out) => propose(context, chain, body, &out).await,
+                Some(out) => draft_and_save_decision(context, chain, body, &out).await,
                 None if chain.table_entry(&POINT, &()).await? == Some(asset) => Err(
                     Failure::usage("only the council can allow hidden amounts of POINT")
                         .hint("draft its decision with --out FILE"),
@@ -292,19 +304,23 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
                 None => execute(context, chain, body, &args).await,
             }
         }
-        HiddenCommand::Shield(args) => pay(context, chain, Payment::Shield, args).await,
+        HiddenCommand::Shield(args) => {
+            send_hidden_payment(context, chain, Payment::Shield, args).await
+        }
         HiddenCommand::Transfer { to, args } => {
-            pay(
+            send_hidden_payment(
                 context,
                 chain,
-                Payment::Transfer(to.checked(chain).await?),
+                Payment::Transfer(to.checked_account_id(chain).await?),
                 args,
             )
             .await
         }
-        HiddenCommand::Unshield(args) => pay(context, chain, Payment::Unshield, args).await,
+        HiddenCommand::Unshield(args) => {
+            send_hidden_payment(context, chain, Payment::Unshield, args).await
+        }
         HiddenCommand::Balance { asset, sign } => {
-            balance(
+            show_hidden_balance(
                 context,
                 chain,
                 asset.id(chain).await?,
@@ -313,7 +329,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
             .await
         }
         HiddenCommand::Audit { file, approve, key } => {
-            audit(context, chain, &file, &load_key_file(&key.key)?, approve).await
+            audit_payment_draft(context, chain, &file, &load_key_file(&key.key)?, approve).await
         }
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct CollectionArgs {
 pub(crate) struct RecordArgs {
     #[command(flatten)]
     of: CollectionArgs,
-    /// Id of the record, as `put` printed it.
+    /// Id of the record, as `put_record` printed it.
     id: Hex,
 }
 
@@ -138,7 +138,7 @@ impl From<PrivateError> for Failure {
     }
 }
 
-fn registration(key: &KeyFile) -> wmall_ledger::Body {
+fn reader_key_registration(key: &KeyFile) -> wmall_ledger::Body {
     Act::Register {
         key: ReaderKey::of_account(key).id().bytes(),
     }
@@ -152,8 +152,8 @@ pub(super) async fn ensure_registered(
     key: &KeyFile,
 ) -> Outcome {
     if chain.table_entry(&READERS, &key.account()).await?.is_none() {
-        chain.planner(key).run(registration(key)).await?;
-        context.confirm("registered this account's reader key");
+        chain.planner(key).run(reader_key_registration(key)).await?;
+        context.print_notice("registered this account's reader key");
     }
     Ok(())
 }
@@ -176,7 +176,7 @@ impl CollectionSession {
         })
     }
 
-    async fn records(&self) -> Result<PrivateRecords<'_>, PrivateError> {
+    async fn open_records(&self) -> Result<PrivateRecords<'_>, PrivateError> {
         PrivateRecords::open(&self.store, &self.chain, &self.key, &self.collection).await
     }
 
@@ -189,7 +189,12 @@ impl CollectionSession {
         Ok(())
     }
 
-    async fn create(&self, context: &Context, bucket: BucketName, immutable: bool) -> Outcome {
+    async fn create_collection(
+        &self,
+        context: &Context,
+        bucket: BucketName,
+        immutable: bool,
+    ) -> Outcome {
         if self.store.is_protected(&bucket).await? {
             return Err(Failure::usage(format!(
                 "bucket {bucket} has a retention, so its records could not be purged"
@@ -209,17 +214,22 @@ impl CollectionSession {
         if (immutable || self.chain.collection(&self.collection).await?.members.len() == 1)
             && self.store.supports_attributes().await?
         {
-            self.records().await?.make_immutable().await?;
+            self.open_records().await?.make_immutable().await?;
         }
 
-        context.confirm(format!("collection {} is ready", self.collection));
+        context.print_notice(format!("collection {} is ready", self.collection));
         Ok(())
     }
 
     /// Adds or removes a member on the chain, and then updates the readers of the existing records.
-    async fn grant(&self, context: &Context, account: Recipient, regrant: Regrant) -> Outcome {
+    async fn change_membership(
+        &self,
+        context: &Context,
+        account: Recipient,
+        regrant: Regrant,
+    ) -> Outcome {
         let is_member = regrant != Regrant::Removed;
-        let account = account.checked(&self.chain).await?;
+        let account = account.checked_account_id(&self.chain).await?;
         let mut failed = 0;
         self.run_action(|collection| Act::SetMember {
             collection,
@@ -247,19 +257,19 @@ impl CollectionSession {
             eprintln!("record {}: {error}", Hex(id));
             failed += 1;
         };
-        let count = self.records().await?.regrant(regrant, report).await?;
+        let count = self.open_records().await?.regrant(regrant, report).await?;
 
         let change = if is_member {
             "can now"
         } else {
             "can no longer"
         };
-        context.confirm(format!(
+        context.print_notice(format!(
             "{} {change} read {count} records",
             account.address()
         ));
         if regrant == Regrant::Added {
-            context.confirm("note: a member that runs release 0.2.0 needs --rewrite");
+            context.print_notice("note: a member that runs release 0.2.0 needs --rewrite");
         }
 
         if failed > 0 {
@@ -272,9 +282,9 @@ impl CollectionSession {
         Ok(())
     }
 
-    async fn recover(&self, context: &Context, candidates: &[FileId]) -> Outcome {
+    async fn recover_records(&self, context: &Context, candidates: &[FileId]) -> Outcome {
         let missing = self
-            .records()
+            .open_records()
             .await?
             .recover(candidates)
             .await
@@ -290,12 +300,12 @@ impl CollectionSession {
                 .hint("start all data nodes, use the owner's key, and pass the list of `wmall meta rebuild` as --files"));
         }
 
-        context.confirm("every record can be read by the current members");
+        context.print_notice("every record can be read by the current members");
         Ok(())
     }
 
-    async fn put(&self, context: &Context, content: &[u8]) -> Outcome {
-        let records = self.records().await?;
+    async fn put_record(&self, context: &Context, content: &[u8]) -> Outcome {
+        let records = self.open_records().await?;
         // Before uploading, check that the chain would accept a `Commit`, so that a rejected record
         // is never stored. The record's id is not known yet, so the check uses a random id.
         let commit = Act::Commit {
@@ -324,7 +334,7 @@ impl CollectionSession {
 }
 
 /// Reads the CID at the start of each line.
-fn listed_files(list: &Path) -> Outcome<Vec<FileId>> {
+fn read_file_id_list(list: &Path) -> Outcome<Vec<FileId>> {
     let text = wmall_runtime::text::read_trimmed(list)
         .map_err(|e| Failure::local(format!("cannot read {}", list.display()), &e))?;
     let parse = |cid: &str| {
@@ -337,18 +347,18 @@ fn listed_files(list: &Path) -> Outcome<Vec<FileId>> {
         .collect()
 }
 
-async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
+async fn list_records(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
     let collection = chain.collection(name).await?;
     let mut after = None;
-    context.confirm(format!(
+    context.print_notice(format!(
         "members: {}",
         Vec::from_iter(collection.members.iter().map(|member| member.address())).join(", ")
     ));
 
-    let mut listing = Listing::new(context.format, &["id", "author", "added", "purged"]);
+    let mut listing = PagedListing::new(context.format, &["id", "author", "added", "purged"]);
     loop {
         let page = chain.private_records(&collection, after).await?;
-        listing.page(&page, |record| {
+        listing.print_page(&page, |record| {
             vec![
                 Hex(record.id).to_string(),
                 record.author.address(),
@@ -364,7 +374,12 @@ async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
     }
 }
 
-fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&Path>) -> Outcome {
+fn verify_disclosure(
+    context: &Context,
+    file: &Path,
+    genesis: Option<&Path>,
+    out: Option<&Path>,
+) -> Outcome {
     let genesis = load_genesis(context, genesis)?;
     let bytes = read_at_most(file, 2 * MAX_PRIVATE_BYTES)?;
     let (record, content) =
@@ -397,7 +412,7 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
             execute(
                 context,
                 &context.chain()?,
-                registration(&load_key_file(&args.sign.key)?),
+                reader_key_registration(&load_key_file(&args.sign.key)?),
                 &args,
             )
             .await
@@ -409,7 +424,7 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
         } => {
             CollectionSession::open(context, of)
                 .await?
-                .create(context, bucket, immutable)
+                .create_collection(context, bucket, immutable)
                 .await
         }
         PrivateCommand::Grant {
@@ -425,21 +440,21 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
             };
             CollectionSession::open(context, of)
                 .await?
-                .grant(context, account, regrant)
+                .change_membership(context, account, regrant)
                 .await
         }
         PrivateCommand::Put { of, file } => {
             let content = read_at_most(&file, MAX_PRIVATE_BYTES)?;
             CollectionSession::open(context, of)
                 .await?
-                .put(context, &content)
+                .put_record(context, &content)
                 .await
         }
         PrivateCommand::Get { record, out } => write_secret(
             &out,
             &CollectionSession::open(context, record.of)
                 .await?
-                .records()
+                .open_records()
                 .await?
                 .read(&record.id.0)
                 .await?,
@@ -449,12 +464,12 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
                 &out,
                 &CollectionSession::open(context, record.of)
                     .await?
-                    .records()
+                    .open_records()
                     .await?
                     .disclose(&record.id.0)
                     .await?,
             )?;
-            context.confirm(format!(
+            context.print_notice(format!(
                 "wrote {}; it contains the record in the clear",
                 out.display()
             ));
@@ -466,12 +481,12 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
                 .run_action(|collection| Act::Purge { collection, id })
                 .await?;
 
-            let deleted = session.records().await?.delete(&id).await;
+            let deleted = session.open_records().await?.delete(&id).await;
             deleted.inspect_err(|_| {
                 eprintln!("the record is marked as purged, but its file may remain; run this again")
             })?;
 
-            context.confirm(
+            context.print_notice(
                 "purged the record; the data nodes erase its encrypted chunks within their grace periods",
             );
             Ok(())
@@ -479,17 +494,19 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
         PrivateCommand::Recover { of, files } => {
             let candidates = files
                 .as_deref()
-                .map(listed_files)
+                .map(read_file_id_list)
                 .transpose()?
                 .unwrap_or_default();
             CollectionSession::open(context, of)
                 .await?
-                .recover(context, &candidates)
+                .recover_records(context, &candidates)
                 .await
         }
-        PrivateCommand::Ls { collection } => list(context, &context.chain()?, &collection).await,
+        PrivateCommand::Ls { collection } => {
+            list_records(context, &context.chain()?, &collection).await
+        }
         PrivateCommand::Verify { file, genesis, out } => {
-            verify(context, &file, genesis.as_deref(), out.as_deref())
+            verify_disclosure(context, &file, genesis.as_deref(), out.as_deref())
         }
     }
 }

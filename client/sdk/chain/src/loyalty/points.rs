@@ -99,7 +99,7 @@ impl ChainClient {
             customer: *customer,
         };
         Ok(self
-            .entry_or_query(&CARDS, &customer.position(asset), query)
+            .proven_entry_or_query(&CARDS, &customer.position(asset), query)
             .await?
             .unwrap_or_default())
     }
@@ -134,7 +134,7 @@ impl ChainClient {
             units,
             at_ms: now_ms(),
         };
-        self.query_units(query, "a merchant has not posted a rate")
+        self.query_amount(query, "a merchant has not posted a rate")
             .await
     }
 
@@ -157,7 +157,7 @@ impl ChainClient {
             redeem,
             at_ms: now_ms(),
         };
-        self.query_units(
+        self.query_amount(
             query,
             "these points are not listed in the basket or have no rate",
         )
@@ -166,7 +166,7 @@ impl ChainClient {
 
     /// Runs a query that returns a number of units. If the response has no number, the error
     /// mentions `cause`.
-    async fn query_units(
+    async fn query_amount(
         &self,
         query: impl TypedQuery<Response = Option<queries::DecimalText>>,
         cause: &str,
@@ -253,7 +253,7 @@ impl ChainClient {
             merchant: *merchant,
             reference: reference.into(),
         };
-        self.entry_or_query(&ENTRIES, &(*merchant, reference.into()), query)
+        self.proven_entry_or_query(&ENTRIES, &(*merchant, reference.into()), query)
             .await
     }
 
@@ -271,7 +271,7 @@ impl ChainClient {
         match customer {
             _ if self.protocol().await? < 4 => Ok(0),
             Customer::Account(account) => {
-                self.query_units(
+                self.query_amount(
                     queries::PendingPoints {
                         asset,
                         account: *account,

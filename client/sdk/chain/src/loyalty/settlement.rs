@@ -102,7 +102,7 @@ impl ChainClient {
         merchant: &Member,
         period: u32,
     ) -> Result<StatementProof, ChainError> {
-        self.period_proof(
+        self.prove_statement_entry(
             merchant,
             period,
             &STATEMENTS.key(&statement_position(merchant.id, period)),
@@ -127,7 +127,7 @@ impl ChainClient {
             return Ok(None);
         }
 
-        self.period_proof(merchant, period, &LIABILITIES.key(&at))
+        self.prove_statement_entry(merchant, period, &LIABILITIES.key(&at))
             .await
             .map(Some)
     }
@@ -143,7 +143,7 @@ impl ChainClient {
             merchant: merchant.account,
             at_ms: wmall_base::clock::now_ms(),
         };
-        self.open_liability(query).await
+        self.query_current_liability(query).await
     }
 
     /// Like [`Self::liability`], but works with any access token, and reports the period's
@@ -157,10 +157,10 @@ impl ChainClient {
             merchant: merchant.account,
             at_ms: wmall_base::clock::now_ms(),
         };
-        self.open_liability(query).await
+        self.query_current_liability(query).await
     }
 
-    async fn open_liability(
+    async fn query_current_liability(
         &self,
         query: impl TypedQuery<Response = Option<Liability>>,
     ) -> Result<Option<Liability>, ChainError> {
@@ -170,7 +170,7 @@ impl ChainClient {
         self.run_query(query).await
     }
 
-    async fn period_proof(
+    async fn prove_statement_entry(
         &self,
         merchant: &Member,
         period: u32,
@@ -191,6 +191,8 @@ impl ChainClient {
             })
         };
 
-        self.network.inquire(self.nearest().await?, request).await
+        self.network
+            .inquire(self.connect_nearest().await?, request)
+            .await
     }
 }

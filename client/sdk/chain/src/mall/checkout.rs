@@ -135,7 +135,7 @@ impl ChainClient {
         // order lines.
         if !is_repeat {
             let (priced, quoted) = self
-                .draft_purchase_with(merchant, purchase.lines.clone(), choices.clone())
+                .draft_purchase_with_choices(merchant, purchase.lines.clone(), choices.clone())
                 .await?;
             charges = quoted;
             purchase.max_total = max_total.unwrap_or(priced.max_total);

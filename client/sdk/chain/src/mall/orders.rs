@@ -16,7 +16,7 @@ use crate::execute::SendError;
 use crate::planner::error::Rejection;
 
 /// Maximum number of products that [`ChainClient::catalogue`] reads.
-const MAX_PRODUCTS: usize = 1_000_000;
+const MAX_CATALOGUE_PRODUCTS: usize = 1_000_000;
 
 /// Why an action of the mall failed.
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +45,7 @@ impl From<ChainError> for MallError {
     }
 }
 
-fn order_in(receipt: &Receipt) -> Result<(u64, OrderState), MallError> {
+fn order_from_receipt(receipt: &Receipt) -> Result<(u64, OrderState), MallError> {
     Ok(Event::order_in(receipt)
         .ok_or_else(|| ChainError::NotFound("the receipt names no order".into()))?)
 }
@@ -102,7 +102,7 @@ impl ChainClient {
     /// [`ChainError::Refused`] if the shop has more than a million products.
     pub async fn catalogue(&self, merchant: AccountId) -> Result<Vec<Offer>, ChainError> {
         let mut all = Vec::<Offer>::new();
-        while all.len() <= MAX_PRODUCTS {
+        while all.len() <= MAX_CATALOGUE_PRODUCTS {
             let from = all
                 .last()
                 .map_or(0, |last| last.product.id.saturating_add(1));
@@ -120,7 +120,7 @@ impl ChainClient {
         }
 
         Err(ChainError::Refused(format!(
-            "the shop has more than {MAX_PRODUCTS} products"
+            "the shop has more than {MAX_CATALOGUE_PRODUCTS} products"
         )))
     }
 
@@ -137,7 +137,7 @@ impl ChainClient {
         lines: Vec<Units>,
     ) -> Result<Purchase, ChainError> {
         Ok(self
-            .draft_purchase_with(merchant, lines, Choices::default())
+            .draft_purchase_with_choices(merchant, lines, Choices::default())
             .await?
             .0)
     }
@@ -145,7 +145,7 @@ impl ChainClient {
     /// Drafts a purchase with the buyer's choices, and returns it with its charges. The charges are
     /// `None` before protocol 4, or if the ledger would reject the choices; planning the purchase
     /// then reports the reason for the rejection.
-    pub(super) async fn draft_purchase_with(
+    pub(super) async fn draft_purchase_with_choices(
         &self,
         merchant: AccountId,
         lines: Vec<Units>,
@@ -224,7 +224,7 @@ impl ChainClient {
         key: &KeyFile,
         purchase: Purchase,
     ) -> Result<u64, MallError> {
-        Ok(order_in(&self.mall_act(key, &Act::Place(purchase.into())).await?)?.0)
+        Ok(order_from_receipt(&self.mall_act(key, &Act::Place(purchase.into())).await?)?.0)
     }
 
     /// Applies a step to an order, such as accepting, shipping or receiving it.

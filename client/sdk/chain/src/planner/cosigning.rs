@@ -86,7 +86,10 @@ impl Planner<'_> {
         require(is_intact, InvalidDraft::InvalidSignature)?;
 
         match role {
-            SigningAs::Party => require(self.is_party(&draft).await?, InvalidDraft::NotParty)?,
+            SigningAs::Party => require(
+                self.signs_for_any_party(&draft).await?,
+                InvalidDraft::NotParty,
+            )?,
             SigningAs::Council | SigningAs::LaterCouncil => {
                 self.check_council_member(&draft, role).await?
             }
@@ -113,7 +116,10 @@ impl Planner<'_> {
             return Err(InvalidDraft::NotAuditor.into());
         };
 
-        require(!self.is_party(draft).await?, InvalidDraft::SpendsOwnFunds)?;
+        require(
+            !self.signs_for_any_party(draft).await?,
+            InvalidDraft::SpendsOwnFunds,
+        )?;
         require(
             action.auditor == Some(self.key.account()),
             InvalidDraft::NotAuditor,
@@ -125,7 +131,7 @@ impl Planner<'_> {
     }
 
     /// Returns whether the planner's key signs for the transaction's sender, fee payer or cosigner.
-    async fn is_party(
+    async fn signs_for_any_party(
         &self,
         Transaction { unsigned, .. }: &Transaction,
     ) -> Result<bool, ChainError> {
@@ -232,12 +238,12 @@ impl ChainClient {
         until: Stage,
     ) -> Result<Acknowledged, PlanError> {
         let sent = self
-            .send_before(draft, until, Instant::now() + self.network.timeout)
+            .send_with_deadline(draft, until, Instant::now() + self.network.timeout)
             .await;
         sent.map_err(|unsent| match unsent {
             SendFailure::NonceUsed(error) if !error.is_in_doubt() => PlanError::NonceUsed(error),
             SendFailure::NonceUsed(error) | SendFailure::Other(error) => {
-                SendError::of(error, &draft.unsigned).into()
+                SendError::for_sent_transaction(error, &draft.unsigned).into()
             }
         })
     }

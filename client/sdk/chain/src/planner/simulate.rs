@@ -14,7 +14,10 @@ use crate::ChainClient;
 
 /// Calls `chain_preview`. Falls back to `simulate` and then `estimate` on validators of older
 /// releases.
-async fn simulate_at(client: &WsClient, transaction: &Bytes) -> Result<PreviewView, ChainError> {
+async fn simulate_on_validator(
+    client: &WsClient,
+    transaction: &Bytes,
+) -> Result<PreviewView, ChainError> {
     let is_missing = |error: &CallError| matches!(error, CallError::Call(error) if error.code() == METHOD_NOT_FOUND_CODE);
     match client.preview(transaction.clone()).await {
         Err(error) if is_missing(&error) => {}
@@ -57,7 +60,10 @@ impl ChainClient {
         unsigned: &Unsigned,
         signers: &[PublicKey],
     ) -> Result<SimulationView, ChainError> {
-        Ok(self.preview(unsigned, signers).await?.simulation)
+        Ok(self
+            .simulate_with_details(unsigned, signers)
+            .await?
+            .simulation)
     }
 
     /// Like [`Self::simulate`], but returns the fee of a transaction that would succeed.
@@ -76,7 +82,7 @@ impl ChainClient {
             },
             details,
             ..
-        } = self.preview(unsigned, signers).await?;
+        } = self.simulate_with_details(unsigned, signers).await?;
 
         if code == 0 {
             return Ok(fee);
@@ -99,7 +105,7 @@ impl ChainClient {
         self.check(unsigned, &members).await
     }
 
-    async fn preview(
+    async fn simulate_with_details(
         &self,
         unsigned: &Unsigned,
         signers: &[PublicKey],
@@ -117,7 +123,7 @@ impl ChainClient {
             signatures: signatures.len() as u8,
             ..unsigned.clone()
         };
-        let home = self.home(&unsigned.sender).await;
+        let home = self.home_validator_index(&unsigned.sender).await;
         let bytes = Bytes(encode(&Transaction {
             unsigned,
             signatures,
@@ -141,10 +147,12 @@ impl ChainClient {
                     .dial_witness(validator, QUICK_CALL_TIMEOUT)
                     .await?;
                 let timed_out = |_| ChainError::Unreachable(format!("{validator}: timed out"));
-                let simulated =
-                    tokio::time::timeout(QUICK_CALL_TIMEOUT, simulate_at(&client, &bytes))
-                        .await
-                        .map_err(timed_out)??;
+                let simulated = tokio::time::timeout(
+                    QUICK_CALL_TIMEOUT,
+                    simulate_on_validator(&client, &bytes),
+                )
+                .await
+                .map_err(timed_out)??;
                 Ok::<_, ChainError>((status, simulated))
             };
 

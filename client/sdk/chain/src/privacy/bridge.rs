@@ -16,7 +16,7 @@ use crate::ChainClient;
 use crate::tables::ProvenEntry;
 
 /// Maximum number of unsettled transfers that are listed.
-const MAX_TRANSFERS: usize = 65_536;
+const MAX_LISTED_TRANSFERS: usize = 65_536;
 
 /// What a relay did with a transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
@@ -63,7 +63,7 @@ impl ChainClient {
     pub async fn outbox(&self) -> Result<Vec<Transfer>, ChainError> {
         let mut all = Vec::new();
         let mut from = 0u64;
-        while all.len() < MAX_TRANSFERS {
+        while all.len() < MAX_LISTED_TRANSFERS {
             let page: Vec<Transfer> = self.run_query(queries::ChannelOutbox { from }).await?;
             let Some(last) = page.last() else { break };
             from = last.id.saturating_add(1);
@@ -98,11 +98,15 @@ impl ChainClient {
     ///
     /// As [`Self::act`]. [`ChainError::NotFound`] if the chains are not connected.
     pub async fn follow_peer(&self, peer: &Self, key: &KeyFile) -> Result<(), ChainError> {
-        if peer.newest_final().await.is_none_or(|height| height == 0) {
+        if peer
+            .newest_final_height()
+            .await
+            .is_none_or(|height| height == 0)
+        {
             return Ok(());
         }
 
-        let ((certified, _), _) = peer.newest_entry(&PEERS.key(&[0; 32])).await?;
+        let ((certified, _), _) = peer.newest_proven_entry(&PEERS.key(&[0; 32])).await?;
         // If the peer's newest checkpoint ends an epoch, the peer has changed validators but made
         // no block since. Submit that checkpoint too, so that this chain learns of the new
         // validators.
@@ -131,7 +135,7 @@ impl ChainClient {
         let known_epoch = self.peer(&id).await?.epoch;
         let (_, epoch_ends) = peer
             .network
-            .light_at(&*peer.nearest().await?, epoch)
+            .light_at(&*peer.connect_nearest().await?, epoch)
             .await?;
 
         for end in epoch_ends
@@ -170,13 +174,13 @@ impl ChainClient {
     }
 
     /// Proves an entry of this chain against a checkpoint that the chain `verifier` accepts.
-    async fn prove_entry_to(
+    async fn prove_entry_for_peer(
         &self,
         verifier: &Self,
         key: &KeyFile,
         entry: &Key,
     ) -> Result<ProvenEntry, ChainError> {
-        let proven = self.newest_entry(entry).await?;
+        let proven = self.newest_proven_entry(entry).await?;
         if verifier
             .follow_peer_to_epoch(self, key, &proven.0.0)
             .await?
@@ -187,7 +191,7 @@ impl ChainClient {
         // `verifier` already trusts only this chain's next validator set, which has not signed a
         // block yet. Force a block, and prove the entry against it.
         self.force_new_block(key).await?;
-        self.newest_entry(entry).await
+        self.newest_proven_entry(entry).await
     }
 
     /// Claims a transfer of this chain on `peer`, and settles it here. `key` pays the fees on both chains. This is safe
@@ -219,14 +223,16 @@ impl ChainClient {
 
         let mut claim_failure = "no certified block has it yet".into();
         if !peer
-            .newest_entry(&claim_key)
+            .newest_proven_entry(&claim_key)
             .await
             .is_ok_and(|entry| is_settleable(&entry))
         {
             if now_ms() > transfer.deadline_ms {
                 // Only a block after the deadline proves that the transfer has expired.
                 peer.force_new_block(key).await?;
-            } else if let (proof, Some(_)) = self.prove_entry_to(peer, key, &key_to_prove).await? {
+            } else if let (proof, Some(_)) =
+                self.prove_entry_for_peer(peer, key, &key_to_prove).await?
+            {
                 let claimed = peer
                     .act(
                         key,
@@ -244,7 +250,8 @@ impl ChainClient {
 
         let failed =
             |step: &str, why| ChainError::Refused(format!("cannot {step} transfer {id}: {why}"));
-        let outcome = Some(peer.prove_entry_to(self, key, &claim_key).await?).filter(is_settleable);
+        let outcome =
+            Some(peer.prove_entry_for_peer(self, key, &claim_key).await?).filter(is_settleable);
         let (proof, claimed) = outcome.ok_or_else(|| failed("claim", claim_failure))?;
 
         let mut proof = encode(&proof);
@@ -253,7 +260,7 @@ impl ChainClient {
             for earlier in self.lineage().await?.into_iter().rev() {
                 all.push(encode(
                     &peer
-                        .prove_entry_to(self, key, &CLAIMED.key(&(earlier, id)))
+                        .prove_entry_for_peer(self, key, &CLAIMED.key(&(earlier, id)))
                         .await?
                         .0,
                 ));
@@ -266,7 +273,7 @@ impl ChainClient {
             .await?
             .receipt
             .code;
-        if code != 0 && self.newest_entry(&outbox_key).await?.1.is_some() {
+        if code != 0 && self.newest_proven_entry(&outbox_key).await?.1.is_some() {
             return Err(failed("settle", explain(code)));
         }
 

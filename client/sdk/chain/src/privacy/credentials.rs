@@ -18,10 +18,10 @@ use wmall_proofs::credential::{self, Credential, HolderSecret, IssuerKey};
 use crate::ChainClient;
 use crate::signing::Provable;
 
-const MAGIC: &[u8] = b"wmall credential 1\n";
-const BACKUP_INFO: &[u8] = b"wmall 2026 holder secret v1";
+const CREDENTIAL_FILE_MAGIC: &[u8] = b"wmall credential 1\n";
+const SECRET_BACKUP_ENCRYPTION_INFO: &[u8] = b"wmall 2026 holder secret v1";
 
-fn refused(why: ProofError) -> ChainError {
+fn proof_error_to_refusal(why: ProofError) -> ChainError {
     ChainError::Refused(why.to_string())
 }
 
@@ -46,12 +46,12 @@ pub struct CredentialFile {
 impl CredentialFile {
     /// Returns the file's bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
-        [MAGIC, &encode(self)].concat()
+        [CREDENTIAL_FILE_MAGIC, &encode(self)].concat()
     }
 
     /// Returns `None` unless `bytes` are a credential file with valid signatures.
     pub fn read(bytes: &[u8]) -> Option<Self> {
-        decode::<Self>(bytes.strip_prefix(MAGIC)?)
+        decode::<Self>(bytes.strip_prefix(CREDENTIAL_FILE_MAGIC)?)
             .ok()
             .filter(Self::is_valid)
     }
@@ -70,12 +70,12 @@ impl CredentialFile {
     fn is_valid(&self) -> bool {
         let is_valid = |certificate: &WeeklyCertificate| {
             certificate.values.len() < credential::MAX_MESSAGES
-                && self.credential(certificate).is_valid()
+                && self.credential_for_certificate(certificate).is_valid()
         };
         (1..=2).contains(&self.certificates.len()) && self.certificates.iter().all(is_valid)
     }
 
-    fn credential(&self, certificate: &WeeklyCertificate) -> Credential {
+    fn credential_for_certificate(&self, certificate: &WeeklyCertificate) -> Credential {
         Credential {
             issuer_key: self.issuer_key.clone(),
             header: header(&self.chain, &self.issuer),
@@ -123,7 +123,11 @@ impl ChainClient {
             .ok_or_else(not_found)
     }
 
-    async fn holder(&self, issuer: &AccountId, holder: &AccountId) -> Result<Holder, ChainError> {
+    async fn fetch_credential_holder(
+        &self,
+        issuer: &AccountId,
+        holder: &AccountId,
+    ) -> Result<Holder, ChainError> {
         self.latest_entry(&HOLDERS, &holder_position(issuer, holder))
             .await?
             .ok_or_else(|| {
@@ -141,7 +145,9 @@ impl ChainClient {
     /// [`ChainError::Refused`] if the key cannot be derived.
     pub fn found_issuer(&self, key: &KeyFile, attributes: Vec<String>) -> Result<Body, ChainError> {
         Ok(Act::Found(Issuer {
-            key: IssuerKey::of_seed(&key.seed()).map_err(refused)?.public(),
+            key: IssuerKey::of_seed(&key.seed())
+                .map_err(proof_error_to_refusal)?
+                .public(),
             attributes,
         })
         .body())
@@ -153,10 +159,10 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the secret cannot be made.
     pub fn application(&self, key: &KeyFile, issuer: AccountId) -> Result<Body, ChainError> {
-        let (secret, request) = credential::request().map_err(refused)?;
+        let (secret, request) = credential::request().map_err(proof_error_to_refusal)?;
         let backup = ReaderKey::of_account(key)
             .id()
-            .seal_message(BACKUP_INFO, &secret);
+            .seal_message(SECRET_BACKUP_ENCRYPTION_INFO, &secret);
         let backup = backup
             .ok_or_else(|| ChainError::Refused("cannot encrypt the holder's secret".into()))?;
 
@@ -179,7 +185,10 @@ impl ChainClient {
         holder: AccountId,
         (week, values): (u64, Vec<String>),
     ) -> Result<WeeklyCertificate, ChainError> {
-        let request = self.holder(&key.account(), &holder).await?.request;
+        let request = self
+            .fetch_credential_holder(&key.account(), &holder)
+            .await?
+            .request;
         let header = header(&self.network.genesis.id().0.0, &key.account());
 
         let registered = self.issuer(&key.account()).await?.key;
@@ -223,7 +232,9 @@ impl ChainClient {
             backup,
             mut certificates,
             ..
-        } = self.holder(&issuer, &key.account()).await?;
+        } = self
+            .fetch_credential_holder(&issuer, &key.account())
+            .await?;
 
         certificates.retain(|certificate| certificate.week >= week_of(now_ms()));
         if certificates.is_empty() {
@@ -234,7 +245,9 @@ impl ChainClient {
 
         let secret = key
             .lineage()
-            .find_map(|key| ReaderKey::of_account(&key).open_message(BACKUP_INFO, &backup))
+            .find_map(|key| {
+                ReaderKey::of_account(&key).open_message(SECRET_BACKUP_ENCRYPTION_INFO, &backup)
+            })
             .and_then(|secret| secret.try_into().ok());
         let file = secret.map(|secret| CredentialFile {
             chain: self.network.genesis.id().0.0,
@@ -289,13 +302,13 @@ impl ChainClient {
             }
         }
 
-        let credential = file.credential(certificate);
+        let credential = file.credential_for_certificate(certificate);
         let context = purpose.context(&file.chain);
         // Make a throwaway proof, only to learn the pseudonym and the length of a proof. The real
         // proof must be bound to the transaction, so `prover` makes it later.
         let (pseudonym, sample) = credential
             .show(&[0; 32], &context, &disclosed)
-            .map_err(refused)?;
+            .map_err(proof_error_to_refusal)?;
 
         let issuer = file.issuer;
         let issuer_key = file.issuer_key.clone();

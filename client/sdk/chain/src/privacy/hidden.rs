@@ -28,8 +28,8 @@ use crate::ChainClient;
 use crate::signing::Provable;
 
 /// Maximum number of pages of 256 notes that are read for one account.
-const MAX_PAGES: usize = 1024;
-const CONCURRENT_PROOFS: usize = 8;
+const MAX_NOTE_PAGES: usize = 1024;
+const MAX_CONCURRENT_NOTE_PROOFS: usize = 8;
 
 /// A note that its owner has decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
@@ -223,14 +223,17 @@ impl ChainClient {
         let mut own = Vec::new();
         let client = self
             .network
-            .final_up_to(self.newest_final().await.unwrap_or(0))
+            .final_up_to(self.newest_final_height().await.unwrap_or(0))
             .await?;
         let mut from = 0u64;
-        for _ in 0..MAX_PAGES {
+        for _ in 0..MAX_NOTE_PAGES {
             let query = queries::HiddenNotes { owner, from };
-            let page: Vec<HiddenNote> =
-                crate::tables::query_at(&client, queries::HiddenNotes::MODULE, query.into_json())
-                    .await?;
+            let page: Vec<HiddenNote> = crate::tables::query_validator(
+                &client,
+                queries::HiddenNotes::MODULE,
+                query.into_json(),
+            )
+            .await?;
             let Some(next) = page.last().and_then(|last| last.id.checked_add(1)) else {
                 break;
             };
@@ -266,7 +269,7 @@ impl ChainClient {
 
             let proofs: Vec<_> = opened.map(prove).collect();
             let proven: Vec<_> = stream::iter(proofs)
-                .buffered(CONCURRENT_PROOFS)
+                .buffered(MAX_CONCURRENT_NOTE_PROOFS)
                 .try_collect()
                 .await?;
             own.extend(proven.into_iter().flatten());

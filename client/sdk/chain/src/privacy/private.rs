@@ -6,7 +6,7 @@
 //! metadata still finds the files.
 //!
 //! Release 0.2.0 does not support wrapped keys. Unless a collection has the marker object
-//! (`IMMUTABLE_MARKER`), its files are therefore also encrypted directly to the members, and must be
+//! (`IMMUTABLE_MARKER_OBJECT_NAME`), its files are therefore also encrypted directly to the members, and must be
 //! rewritten when a member is removed.
 
 mod recover;
@@ -32,8 +32,8 @@ use crate::{ChainClient, Claim, verify_proof_file};
 pub const MAX_PRIVATE_BYTES: u64 = 64 << 20;
 /// Upper bound on the bytes that `age` encryption adds to a record, even in a collection with the
 /// most members.
-const MAX_OVERHEAD: u64 = 1 << 20;
-const MAGIC: &[u8] = b"wmall disclosure 1\n";
+const MAX_ENCRYPTION_OVERHEAD_BYTES: u64 = 1 << 20;
+const DISCLOSURE_FILE_MAGIC: &[u8] = b"wmall disclosure 1\n";
 
 /// Name of the object attribute that holds the file's key, encrypted to the collection's members.
 /// The name is not a valid HTTP header name, so gateways never expose the attribute.
@@ -41,7 +41,7 @@ const WRAPPED_KEY_ATTRIBUTE: &str = "wmall record key";
 /// Name of the object that marks a collection as immutable. While it exists, new files are
 /// encrypted only to the owner, and other members get the file's key from an attribute. Such files
 /// need no rewriting when the members change.
-const IMMUTABLE_MARKER: &str = "immutable";
+const IMMUTABLE_MARKER_OBJECT_NAME: &str = "immutable";
 
 /// The reason for updating who can decrypt a collection's records. It determines which files must
 /// be rewritten.
@@ -58,19 +58,19 @@ pub enum Regrant {
 }
 
 /// The readers to which new files are encrypted.
-struct Audience {
+struct RecordReaders {
     /// The members, the owner first.
     readers: Vec<ReaderId>,
     /// A file is encrypted directly to this many entries at the start of `readers`. The other
     /// readers get the file's key from the object's attributes.
-    direct_readers: usize,
+    direct_reader_count: usize,
     /// Whether the store can hold wrapped keys.
     supports_wrapped_keys: bool,
 }
 
-impl Audience {
+impl RecordReaders {
     fn encrypt(&self, plain: &[u8]) -> Result<RecordFile, ClientError> {
-        let (stored, key) = FileKey::encrypt(&self.readers[..self.direct_readers], plain)?;
+        let (stored, key) = FileKey::encrypt(&self.readers[..self.direct_reader_count], plain)?;
         Ok(RecordFile { stored, key })
     }
 }
@@ -130,7 +130,9 @@ impl Disclosure {
         genesis: &Genesis,
     ) -> Result<(PrivateRecord, &'a [u8]), ChainError> {
         let invalid = |why: &str| ChainError::NotProven(why.into());
-        let parts = file.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk);
+        let parts = file
+            .strip_prefix(DISCLOSURE_FILE_MAGIC)
+            .and_then(<[u8]>::split_first_chunk);
         let parts = parts
             .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
         let (head, content) = parts.ok_or_else(|| invalid("this is not a disclosure file"))?;
@@ -169,7 +171,7 @@ pub struct PrivateRecords<'a> {
     collection: Collection,
     bucket: BucketName,
     /// The ids of the chain and its predecessors. A commitment includes the id of the chain that recorded it.
-    chains: Vec<[u8; 32]>,
+    chain_lineage: Vec<[u8; 32]>,
 }
 
 impl ChainClient {
@@ -231,7 +233,7 @@ impl<'a> PrivateRecords<'a> {
         };
 
         Ok(Self {
-            chains: chain.lineage().await?,
+            chain_lineage: chain.lineage().await?,
             store,
             chain,
             key,
@@ -258,13 +260,16 @@ impl<'a> PrivateRecords<'a> {
     /// As [`Client::put`].
     pub async fn make_immutable(&self) -> Result<(), PrivateError> {
         let options = PutOptions {
-            object: Some((self.bucket.clone(), self.object_name(IMMUTABLE_MARKER)?)),
+            object: Some((
+                self.bucket.clone(),
+                self.object_name(IMMUTABLE_MARKER_OBJECT_NAME)?,
+            )),
             ..PutOptions::default()
         };
         Ok(self.store.put(&mut &[][..], &options).await.map(drop)?)
     }
 
-    async fn audience(&self) -> Result<Audience, PrivateError> {
+    async fn current_readers(&self) -> Result<RecordReaders, PrivateError> {
         let mut readers = Vec::new();
         for member in &self.collection.members {
             match self.chain.reader_of(member).await {
@@ -280,7 +285,7 @@ impl<'a> PrivateRecords<'a> {
             .store
             .manifest(&Source::Object(
                 self.bucket.clone(),
-                self.object_name(IMMUTABLE_MARKER)?,
+                self.object_name(IMMUTABLE_MARKER_OBJECT_NAME)?,
             ))
             .await
         {
@@ -288,17 +293,17 @@ impl<'a> PrivateRecords<'a> {
             found => found.map(|_| wraps)?,
         };
 
-        Ok(Audience {
-            direct_readers: if is_immutable { 1 } else { readers.len() },
+        Ok(RecordReaders {
+            direct_reader_count: if is_immutable { 1 } else { readers.len() },
             readers,
             supports_wrapped_keys: wraps,
         })
     }
 
-    async fn write(
+    async fn write_record_file(
         &self,
         id: &[u8; 32],
-        audience: &Audience,
+        audience: &RecordReaders,
         file: &RecordFile,
         condition: Condition,
     ) -> Result<(), PrivateError> {
@@ -352,8 +357,8 @@ impl<'a> PrivateRecords<'a> {
             content,
         );
 
-        let audience = self.audience().await?;
-        self.write(
+        let audience = self.current_readers().await?;
+        self.write_record_file(
             &id,
             &audience,
             &audience.encrypt(&[&salt, content].concat())?,
@@ -364,7 +369,7 @@ impl<'a> PrivateRecords<'a> {
     }
 
     /// Returns a record, verified by a proof.
-    async fn record(&self, id: &[u8; 32]) -> Result<PrivateRecord, PrivateError> {
+    async fn proven_record(&self, id: &[u8; 32]) -> Result<PrivateRecord, PrivateError> {
         let record = self
             .chain
             .latest_entry(&RECORDS, &record_position(self.collection.number, id))
@@ -382,7 +387,7 @@ impl<'a> PrivateRecords<'a> {
     }
 
     async fn read_file(&self, id: &[u8; 32]) -> Result<DecryptedRecord, PrivateError> {
-        let record = self.record(id).await?;
+        let record = self.proven_record(id).await?;
         if record.purged_ms.is_some() {
             return Err(store_error(
                 ErrorCode::NotFound,
@@ -396,7 +401,7 @@ impl<'a> PrivateRecords<'a> {
             .get_with_attributes(&self.bucket, &self.record_object_name(id)?)
             .await?;
         let opened = self
-            .decrypt(download, attributes.header(WRAPPED_KEY_ATTRIBUTE))
+            .download_and_decrypt(download, attributes.header(WRAPPED_KEY_ATTRIBUTE))
             .await?;
         if self
             .origin_chain(id, &record.author, &opened.plain)
@@ -411,12 +416,12 @@ impl<'a> PrivateRecords<'a> {
     /// Computes the commitment that a record would have on this chain and on each of its
     /// predecessors. Yields pairs of chain id and commitment. `plain` is the record's salt followed
     /// by its content.
-    fn commitments(
+    fn commitments_by_chain(
         &self,
         author: &AccountId,
         plain: &[u8],
     ) -> impl Iterator<Item = ([u8; 32], [u8; 32])> {
-        self.chains.iter().filter_map(move |chain| {
+        self.chain_lineage.iter().filter_map(move |chain| {
             let (salt, content) = plain.split_first_chunk()?;
             Some((
                 *chain,
@@ -427,17 +432,17 @@ impl<'a> PrivateRecords<'a> {
 
     /// Returns the id of the chain on which a record was made.
     fn origin_chain(&self, id: &[u8; 32], author: &AccountId, plain: &[u8]) -> Option<[u8; 32]> {
-        self.commitments(author, plain)
+        self.commitments_by_chain(author, plain)
             .find(|(_, found)| found == id)
             .map(|(chain, _)| chain)
     }
 
-    async fn decrypt(
+    async fn download_and_decrypt(
         &self,
         download: Download,
         wrapped: Option<&[u8]>,
     ) -> Result<DecryptedRecord, PrivateError> {
-        if download.length() > MAX_PRIVATE_BYTES + MAX_OVERHEAD {
+        if download.length() > MAX_PRIVATE_BYTES + MAX_ENCRYPTION_OVERHEAD_BYTES {
             return Err(commitment_mismatch());
         }
 
@@ -495,7 +500,7 @@ impl<'a> PrivateRecords<'a> {
             salt: std::array::from_fn(|at| plain[at]),
             proof,
         });
-        let origin = self.origin_chain(id, &self.record(id).await?.author, &plain);
+        let origin = self.origin_chain(id, &self.proven_record(id).await?.author, &plain);
         head.extend(
             origin
                 .filter(|origin| *origin != self.chain.genesis().id().0.0)
@@ -503,7 +508,7 @@ impl<'a> PrivateRecords<'a> {
                 .flatten(),
         );
         let file = [
-            MAGIC,
+            DISCLOSURE_FILE_MAGIC,
             &(head.len() as u32).to_le_bytes(),
             &head,
             &plain[32..],
@@ -531,7 +536,7 @@ impl<'a> PrivateRecords<'a> {
         &self,
         id: &[u8; 32],
         opened: DecryptedRecord,
-        audience: &Audience,
+        audience: &RecordReaders,
         why: Regrant,
         condition: Condition,
     ) -> Result<(), PrivateError> {
@@ -539,7 +544,7 @@ impl<'a> PrivateRecords<'a> {
             && match why {
                 Regrant::Added => true,
                 Regrant::Removed => {
-                    audience.direct_readers == 1
+                    audience.direct_reader_count == 1
                         && FileKey::direct_readers(&opened.file.stored) == 1
                 }
                 Regrant::Rewrite => false,
@@ -550,7 +555,8 @@ impl<'a> PrivateRecords<'a> {
             audience.encrypt(&opened.plain)?
         };
 
-        self.write(id, audience, &file, condition).await?;
+        self.write_record_file(id, audience, &file, condition)
+            .await?;
         if why == Regrant::Removed {
             self.purge_versions(&self.record_object_name(id)?).await
         } else {
@@ -570,10 +576,11 @@ impl<'a> PrivateRecords<'a> {
         mut failed: impl FnMut([u8; 32], PrivateError),
     ) -> Result<u64, PrivateError> {
         if why == Regrant::Rewrite {
-            self.remove(&self.object_name(IMMUTABLE_MARKER)?).await?;
+            self.remove_object_if_present(&self.object_name(IMMUTABLE_MARKER_OBJECT_NAME)?)
+                .await?;
         }
 
-        let audience = self.audience().await?;
+        let audience = self.current_readers().await?;
         let mut after = None;
         let mut count = 0;
         loop {
@@ -611,11 +618,11 @@ impl<'a> PrivateRecords<'a> {
     /// `Denied` if the bucket has an undelete period and the client lacks the `admin` scope, `Locked` under retention.
     pub async fn delete(&self, id: &[u8; 32]) -> Result<(), PrivateError> {
         let name = self.record_object_name(id)?;
-        self.remove(&name).await?;
+        self.remove_object_if_present(&name).await?;
         self.purge_versions(&name).await
     }
 
-    async fn remove(&self, name: &ObjectName) -> Result<(), PrivateError> {
+    async fn remove_object_if_present(&self, name: &ObjectName) -> Result<(), PrivateError> {
         match self
             .store
             .remove(self.bucket.clone(), name.clone(), Condition::None, false)

@@ -4,7 +4,9 @@ use wmall_chain_api::ChainApiClient;
 use wmall_client_light::{ChainError, failed};
 use wmall_ledger::{AccountId, Body, MAX_VALID_MS, Signed, Transaction, Unsigned, council, encode};
 
-use super::{EXPIRY_SLOTS, Provable, VALID_MS, chain_time, unique_expiry_time};
+use super::{
+    EXPIRY_SLOTS, MIN_VALIDITY_MS, Provable, estimate_next_block_time, unique_expiry_time,
+};
 use crate::ChainClient;
 
 impl ChainClient {
@@ -28,7 +30,7 @@ impl ChainClient {
     /// higher.
     pub async fn draft_in_lane(&self, body: Body, lane: u8) -> Result<Transaction, ChainError> {
         let (_, signatures) = self.council().await?;
-        let client = self.nearest().await?;
+        let client = self.connect_nearest().await?;
         let view = client
             .account(council().into(), None)
             .await
@@ -37,8 +39,11 @@ impl ChainClient {
         let nonce =
             nonce.ok_or_else(|| ChainError::Refused(format!("lane {lane} does not exist")))?;
 
-        let until =
-            unique_expiry_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - EXPIRY_SLOTS);
+        let until = unique_expiry_time(
+            estimate_next_block_time(&client).await? + MAX_VALID_MS
+                - MIN_VALIDITY_MS
+                - EXPIRY_SLOTS,
+        );
         let unsigned = Unsigned::new(&self.network.genesis.id(), council(), nonce, until, body);
         Ok(Transaction {
             unsigned: Unsigned {
@@ -86,9 +91,9 @@ impl ChainClient {
         fee_payer: Option<AccountId>,
         action: &Provable,
     ) -> Result<Transaction, ChainError> {
-        const LANE: u8 = 15;
-        const NEW_KEYS: u64 = 8;
-        const WORK_UNITS: u32 = 2;
+        const DRAFT_NONCE_LANE: u8 = 15;
+        const ASSUMED_NEW_STATE_KEYS: u64 = 8;
+        const ASSUMED_WORK_UNITS: u32 = 2;
 
         let mut signatures = 0u8;
         for account in std::collections::BTreeSet::from_iter(
@@ -102,12 +107,12 @@ impl ChainClient {
                 .chain(fee_payer),
         ) {
             signatures += self
-                .signers(&account)
+                .account_signers(&account)
                 .await?
                 .map_or(1, |known| known.threshold);
         }
 
-        let client = self.nearest().await?;
+        let client = self.connect_nearest().await?;
         let fees = wmall_ledger::Parameters::from(&self.parameters().await?).fees;
         let nonces = client
             .account(sender.into(), None)
@@ -115,12 +120,18 @@ impl ChainClient {
             .map_err(failed)?
             .nonces;
 
-        let until =
-            unique_expiry_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - EXPIRY_SLOTS);
+        let until = unique_expiry_time(
+            estimate_next_block_time(&client).await? + MAX_VALID_MS
+                - MIN_VALIDITY_MS
+                - EXPIRY_SLOTS,
+        );
         let unsigned = Unsigned::new(
             &self.network.genesis.id(),
             sender,
-            nonces.get(usize::from(LANE)).copied().unwrap_or(0),
+            nonces
+                .get(usize::from(DRAFT_NONCE_LANE))
+                .copied()
+                .unwrap_or(0),
             until,
             action.body.clone(),
         );
@@ -134,15 +145,15 @@ impl ChainClient {
         let fees = fees.with_proof(wmall_chain_runtime::surcharge(&action.body));
         let mut unsigned = Unsigned {
             signatures,
-            lane: LANE,
+            lane: DRAFT_NONCE_LANE,
             max_fee: fees
-                .with_proof(WORK_UNITS)
-                .fee(bytes, NEW_KEYS)
+                .with_proof(ASSUMED_WORK_UNITS)
+                .fee(bytes, ASSUMED_NEW_STATE_KEYS)
                 .saturating_mul(2),
             ..unsigned
         };
 
-        action.prove(&mut unsigned)?;
+        action.attach_proof(&mut unsigned)?;
         Ok(Transaction {
             unsigned,
             signatures: Vec::new(),

@@ -9,7 +9,7 @@ use crate::error::ClientError;
 use crate::store::Client;
 
 /// Timeout for a change of the metadata membership. A new member has to catch up within it.
-const MEMBER_TIMEOUT: Duration = Duration::from_secs(100);
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(100);
 
 impl Client {
     /// Adds a metadata node that is running, empty and configured with `join = true`. Returns once it is a
@@ -26,18 +26,18 @@ impl Client {
         name: NodeName,
         address: Address,
     ) -> Result<(), ClientError> {
-        const RETRIES: usize = 5;
+        const MAX_RETRIES: usize = 5;
         const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
         let command = MemberCommand::Add { id, name, address };
-        for _ in 0..RETRIES {
+        for _ in 0..MAX_RETRIES {
             let started = std::time::Instant::now();
             match self.change_membership(command.clone()).await {
                 // A call may outlast its timeout while the new member keeps making progress. If the
                 // leader then changes, the call has no time left to retry with the new leader by
                 // itself, so wait for the election and retry here.
                 Err(why)
-                    if started.elapsed() > MEMBER_TIMEOUT
+                    if started.elapsed() > MEMBERSHIP_CHANGE_TIMEOUT
                         && why.code().is_transient()
                         && why.code() != ErrorCode::Timeout =>
                 {
@@ -72,7 +72,10 @@ impl Client {
     async fn change_membership(&self, command: MemberCommand) -> Result<(), ClientError> {
         self.inner
             .members
-            .open(&MetadataRequest::Member(command).into(), MEMBER_TIMEOUT)
+            .open(
+                &MetadataRequest::Member(command).into(),
+                MEMBERSHIP_CHANGE_TIMEOUT,
+            )
             .await?;
         Ok(())
     }

@@ -8,7 +8,7 @@ use wmall_proto::{ErrorCode, NodeName, RpcError};
 use wmall_transport::{Reply, progress};
 
 use crate::error::ClientError;
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 /// Timeout for the metadata node to write a snapshot, and again for the transfer.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(110);
@@ -78,7 +78,7 @@ impl Client {
         {
             match answer {
                 Response::Snapshots(snapshots) => all.extend(snapshots),
-                _ => return Err(unexpected().into()),
+                _ => return Err(unexpected_response().into()),
             }
         }
         Ok(all)
@@ -91,7 +91,7 @@ async fn receive_snapshot<W: AsyncWrite + Unpin>(
     out: &mut W,
 ) -> Result<u64, ClientError> {
     let Response::Snapshot { length } = reply.response else {
-        return Err(unexpected().into());
+        return Err(unexpected_response().into());
     };
 
     let failed = |source| ClientError::Local {

@@ -9,17 +9,17 @@ use wmall_proto::versions::{FoundVersion, VersionId, VersionInfo, VersionRef};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use wmall_transport::Refused;
 
-use crate::combiner::{Caller, Combiner, JoinOutcome};
+use crate::combiner::{Combiner, JoinOutcome, WaitingCaller};
 use crate::queues::{BucketAndName, ResolveResult, WriteAttempt};
-use crate::store::{ClientInner, WaitGuard, unexpected};
+use crate::store::{ClientInner, MetadataWaitGuard, unexpected_response};
 
 /// Timeout for a batch of metadata requests. It is further capped at half of the client's timeout,
 /// which leaves time to retry the items individually.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const METADATA_BATCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl ClientInner {
     /// Sends a command to the leader, retrying until `deadline`. The first attempt may be part of a batch.
-    pub(crate) async fn write_until(
+    pub(crate) async fn write_with_deadline(
         self: &Arc<Self>,
         request: &Request,
         deadline: Instant,
@@ -29,11 +29,14 @@ impl ClientInner {
             _ => None,
         };
         let Some(write) = write else {
-            return self.members.try_until(&self.wrap(request), deadline).await;
+            return self
+                .members
+                .try_until(&self.wrap_for_authorisation(request), deadline)
+                .await;
         };
 
         match self
-            .combine(&self.queues.writes, write, 0, send_writes)
+            .join_batch(&self.queues.writes, write, 0, send_writes)
             .await
         {
             JoinOutcome::Done(WriteAttempt::Final(result)) => {
@@ -44,20 +47,25 @@ impl ClientInner {
             }
             // The request id stays the same, so the write takes effect at most once.
             JoinOutcome::Done(WriteAttempt::Uncertain) => {
-                let retried = self.members.try_until(&self.wrap(request), deadline).await;
+                let retried = self
+                    .members
+                    .try_until(&self.wrap_for_authorisation(request), deadline)
+                    .await;
                 retried.map_err(|refused| Refused {
                     may_have_effect: true,
                     ..refused
                 })
             }
             _single @ JoinOutcome::Single { .. } => {
-                self.members.try_until(&self.wrap(request), deadline).await
+                self.members
+                    .try_until(&self.wrap_for_authorisation(request), deadline)
+                    .await
             }
         }
     }
 
     /// Looks up an object with a linearizable read, which may be part of a batch.
-    pub(crate) async fn resolve(
+    pub(crate) async fn resolve_object(
         self: &Arc<Self>,
         bucket: &BucketName,
         name: &ObjectName,
@@ -66,14 +74,14 @@ impl ClientInner {
         // Calling `deadline` starts the timeout now, so that the batch and any individual retry
         // after it share one time limit.
         self.deadline();
-        let _ends_wait = WaitGuard(self);
+        let _ends_wait = MetadataWaitGuard(self);
 
         let joined = self
-            .combine(
+            .join_batch(
                 &self.queues.names,
                 (bucket.clone(), name.clone()),
                 0,
-                send_names,
+                send_name_lookups,
             )
             .await;
         if let JoinOutcome::Done(result) = joined {
@@ -96,19 +104,19 @@ impl ClientInner {
                 file,
                 attributes: None,
             }),
-            _ => Err(unexpected()),
+            _ => Err(unexpected_response()),
         }
     }
 
-    /// Like [`Self::resolve`], but looks up a version of an object. Below feature level 7, every
+    /// Like [`Self::resolve_object`], but looks up a version of an object. Below feature level 7, every
     /// object has only the version `null`.
-    pub(crate) async fn inspect(
+    pub(crate) async fn resolve_version(
         self: &Arc<Self>,
         wanted: &VersionRef,
         with_parts: bool,
     ) -> Result<FoundVersion, RpcError> {
         if !self.supports_versions().await? {
-            let found = Box::pin(self.resolve(&wanted.bucket, &wanted.name, true)).await?;
+            let found = Box::pin(self.resolve_object(&wanted.bucket, &wanted.name, true)).await?;
             return match wanted.version {
                 Some(VersionId::Number(_)) => Err(RpcError::not_found(format!("object {wanted}"))),
                 _ => Ok(FoundVersion::Object(found.into(), VersionInfo::default())),
@@ -118,12 +126,17 @@ impl ClientInner {
         // Calling `deadline` starts the timeout now, so that the batch and any individual retry
         // after it share one time limit.
         self.deadline();
-        let _ends_wait = WaitGuard(self);
+        let _ends_wait = MetadataWaitGuard(self);
         let joined = match with_parts {
             true => JoinOutcome::Single { _in_flight: None },
             false => {
-                self.combine(&self.queues.versions, wanted.clone(), 0, send_versions)
-                    .await
+                self.join_batch(
+                    &self.queues.versions,
+                    wanted.clone(),
+                    0,
+                    send_version_lookups,
+                )
+                .await
             }
         };
         if let JoinOutcome::Done(result) = joined {
@@ -137,15 +150,18 @@ impl ClientInner {
             })
             .await?
         {
-            QueryReply::Inspected(mut found) => found.pop().ok_or_else(unexpected)?,
-            _ => Err(unexpected()),
+            QueryReply::Inspected(mut found) => found.pop().ok_or_else(unexpected_response)?,
+            _ => Err(unexpected_response()),
         }
     }
 
     async fn send_batch(&self, request: MetadataRequest) -> Result<Response, RpcError> {
-        self.grants.receive(
+        self.grants.extract_and_cache_grants(
             self.members
-                .call_once(&self.wrap(&request.into()), TIMEOUT.min(self.timeout / 2))
+                .call_once(
+                    &self.wrap_for_authorisation(&request.into()),
+                    METADATA_BATCH_TIMEOUT.min(self.timeout / 2),
+                )
                 .await?,
         )
     }
@@ -153,16 +169,16 @@ impl ClientInner {
 
 /// Returns whether a result needs no retry: it is a success, or an error that another metadata node
 /// or a later attempt would also return.
-fn is_final<T>(result: &Result<T, RpcError>) -> bool {
+fn is_conclusive<T>(result: &Result<T, RpcError>) -> bool {
     !result.as_ref().is_err_and(|error| error.code.is_own_view())
 }
 
-async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<WriteAttempt>)>) {
+async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, WaitingCaller<WriteAttempt>)>) {
     let (writes, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
     match store.send_batch(MetadataRequest::WriteBatch(writes)).await {
         Ok(Response::Written(results)) if results.len() == callers.len() => {
             for (caller, result) in callers.into_iter().zip(results) {
-                caller.reply(if is_final(&result) {
+                caller.reply(if is_conclusive(&result) {
                     WriteAttempt::Final(result)
                 } else {
                     WriteAttempt::Uncertain
@@ -178,7 +194,10 @@ async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<WriteAtt
     }
 }
 
-async fn send_names(store: Arc<ClientInner>, calls: Vec<(BucketAndName, Caller<ResolveResult>)>) {
+async fn send_name_lookups(
+    store: Arc<ClientInner>,
+    calls: Vec<(BucketAndName, WaitingCaller<ResolveResult>)>,
+) {
     let (names, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
     let started = Instant::now();
     let Ok(Response::Resolved(results)) = store.send_batch(MetadataRequest::Resolve(names)).await
@@ -195,9 +214,9 @@ async fn send_names(store: Arc<ClientInner>, calls: Vec<(BucketAndName, Caller<R
     );
 }
 
-async fn send_versions(
+async fn send_version_lookups(
     store: Arc<ClientInner>,
-    calls: Vec<(VersionRef, Caller<Result<FoundVersion, RpcError>>)>,
+    calls: Vec<(VersionRef, WaitingCaller<Result<FoundVersion, RpcError>>)>,
 ) {
     let (versions, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
     let started = Instant::now();
@@ -222,7 +241,7 @@ async fn send_versions(
 }
 
 /// A waiting caller and the result of its lookup.
-type Lookup<T> = (Caller<Result<T, RpcError>>, Result<T, RpcError>);
+type CallerAndResult<T> = (WaitingCaller<Result<T, RpcError>>, Result<T, RpcError>);
 
 /// Replies to each caller whose result is final and has a complete chunk list. The other callers
 /// fall back to single lookups.
@@ -230,7 +249,7 @@ fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
     store: &ClientInner,
     queue: &Combiner<I, Result<T, RpcError>>,
     started: Instant,
-    lookups: Vec<Lookup<T>>,
+    lookups: Vec<CallerAndResult<T>>,
     object: fn(&T) -> Option<&ResolvedObject>,
 ) {
     let objects = lookups
@@ -247,7 +266,7 @@ fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
     let is_truncated =
         |found: &ResolvedObject| (found.file.chunks.len() as u64) < found.file.record.chunk_count();
     for (caller, result) in lookups {
-        if is_final(&result)
+        if is_conclusive(&result)
             && !result
                 .as_ref()
                 .ok()

@@ -12,21 +12,21 @@ use std::time::Duration;
 
 use wmall_proto::rpc::MetadataRequest;
 
-use crate::combiner::{Caller, Combiner, JoinOutcome};
+use crate::combiner::{Combiner, JoinOutcome, WaitingCaller};
 use crate::store::ClientInner;
 
 /// Timeout for asking whether the cluster accepts batches.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to cache whether the cluster accepts batches. That can change with an upgrade, or with
 /// a restore of older metadata.
-const PROBE_EVERY: Duration = Duration::from_secs(60);
+const BATCH_SUPPORT_CACHE_TTL: Duration = Duration::from_secs(60);
 /// How long batching stays off after an inconclusive probe.
-const PROBE_RETRY: Duration = Duration::from_secs(2);
+const PROBE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 impl ClientInner {
     /// Adds a call of `bytes` bytes to `queue`, unless the call should run alone. `send` sends the
     /// resulting batch.
-    async fn combine<
+    async fn join_batch<
         I: Send + 'static,
         O: Send + 'static,
         F: Future<Output = ()> + Send + 'static,
@@ -35,9 +35,9 @@ impl ClientInner {
         queue: &Arc<Combiner<I, O>>,
         item: I,
         bytes: usize,
-        send: impl FnOnce(Arc<Self>, Vec<(I, Caller<O>)>) -> F + Send + 'static,
+        send: impl FnOnce(Arc<Self>, Vec<(I, WaitingCaller<O>)>) -> F + Send + 'static,
     ) -> JoinOutcome<O> {
-        if self.queues.accepted() == Some(false) {
+        if self.queues.cached_batch_support() == Some(false) {
             return JoinOutcome::Single { _in_flight: None };
         }
 
@@ -62,23 +62,26 @@ impl ClientInner {
     /// Returns whether the cluster's feature level allows batches. Asks the leader if the last answer has expired.
     async fn accepts_batches(&self) -> bool {
         let _one_at_a_time = self.queues.probing.lock().await;
-        if let Some(accepted) = self.queues.accepted() {
+        if let Some(accepted) = self.queues.cached_batch_support() {
             return accepted;
         }
 
         let probe = MetadataRequest::Resolve(Vec::new()).into();
-        let answer = self.members.open(&self.wrap(&probe), PROBE_TIMEOUT).await;
+        let answer = self
+            .members
+            .open(&self.wrap_for_authorisation(&probe), PROBE_TIMEOUT)
+            .await;
 
         // An older release cannot decode the request, and answers `BadRequest`.
         let inconclusive = answer
             .as_ref()
             .is_err_and(|error| error.code.is_transient());
-        self.queues.set_accepted(
+        self.queues.cache_batch_support(
             answer.is_ok(),
             if inconclusive {
-                PROBE_RETRY
+                PROBE_RETRY_DELAY
             } else {
-                PROBE_EVERY
+                BATCH_SUPPORT_CACHE_TTL
             },
         );
         answer.is_ok()

@@ -9,15 +9,15 @@ use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{NodeName, RpcError};
 use wmall_transport::Endpoint;
 
-use crate::combiner::{Caller, JoinOutcome};
+use crate::combiner::{JoinOutcome, WaitingCaller};
 use crate::map::SlotTarget;
 use crate::queues::{BatchPutOutcome, PUT_TIMEOUT, SmallPut};
-use crate::store::{ClientInner, unexpected};
+use crate::store::{ClientInner, unexpected_response};
 
 /// A chunk, with the slots of its replica set that are responsive.
 struct PlacedChunk {
     put: SmallPut,
-    caller: Caller<BatchPutOutcome>,
+    caller: WaitingCaller<BatchPutOutcome>,
     row_version: u64,
     slots: Vec<SlotTarget>,
 }
@@ -32,7 +32,7 @@ impl ClientInner {
                 let slots = self.map.write_targets(&topology, row);
                 let responsive = slots.iter().filter(|slot| !slot.is_unresponsive);
                 self.endpoint
-                    .have_coded_paths(responsive.map(|slot| &slot.target))
+                    .all_accept_shards_and_coded_batches(responsive.map(|slot| &slot.target))
             })
     }
 
@@ -45,11 +45,15 @@ impl ClientInner {
             return JoinOutcome::Single { _in_flight: None };
         }
         let bytes = put.bytes.len();
-        self.combine(&self.queues.puts, put, bytes, send_puts).await
+        self.join_batch(&self.queues.puts, put, bytes, send_puts)
+            .await
     }
 }
 
-async fn send_puts(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<BatchPutOutcome>)>) {
+async fn send_puts(
+    store: Arc<ClientInner>,
+    calls: Vec<(SmallPut, WaitingCaller<BatchPutOutcome>)>,
+) {
     let topology = store.map.topology();
     let mut placed = Vec::with_capacity(calls.len());
     for (put, caller) in calls {
@@ -78,7 +82,7 @@ async fn send_puts(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<BatchPu
         groups
             .into_iter()
             .flatten()
-            .map(|group| send_group(&store, group)),
+            .map(|group| send_put_group(&store, group)),
     )
     .await;
 }
@@ -122,7 +126,7 @@ fn group_by_primary(endpoint: &Endpoint, mut rest: Vec<PlacedChunk>) -> Vec<Vec<
 }
 
 /// Sends a group to its primary, and records which nodes and disks failed.
-async fn send_group(store: &ClientInner, group: Vec<PlacedChunk>) {
+async fn send_put_group(store: &ClientInner, group: Vec<PlacedChunk>) {
     let begun = store.running_clock.now();
     let started = Instant::now();
     let answer = call_primary(store, &group).await;
@@ -131,7 +135,7 @@ async fn send_group(store: &ClientInner, group: Vec<PlacedChunk>) {
     let blame = store.running_clock.suspended_since(begun).is_none();
     let avoid = |slot: &SlotTarget, error: &RpcError| {
         if blame {
-            store.map.avoid(slot, error.code);
+            store.map.avoid_after_failure(slot, error.code);
         }
     };
     let results = answer
@@ -193,6 +197,6 @@ async fn call_primary(
 
     match call.finish().await?.response {
         Response::PutBatch(results) if results.len() == group.len() => Ok(results),
-        _ => Err(unexpected()),
+        _ => Err(unexpected_response()),
     }
 }

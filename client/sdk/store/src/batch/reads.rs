@@ -15,15 +15,15 @@ use wmall_proto::rpc::{DataRequest, ReadRequest, Response};
 use wmall_proto::{ChunkId, ErrorCode, RpcError};
 use wmall_transport::{Body, Target, progress};
 
-use crate::combiner::{Caller, JoinOutcome};
+use crate::combiner::{JoinOutcome, WaitingCaller};
 use crate::grants::attach_passes;
 use crate::queues::SmallRead;
-use crate::store::{ClientInner, unexpected};
+use crate::store::{ClientInner, unexpected_response};
 
 /// How long a node may send nothing before the remaining chunks are read singly, with hedging.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a node that keeps sending, but too slowly to count as progress.
-const TIMEOUT: Duration = Duration::from_secs(15);
+const BATCH_READ_TIMEOUT: Duration = Duration::from_secs(15);
 /// Minimum time to wait for a shard after another shard of its chunk has arrived.
 const MIN_SHARD_WAIT: Duration = Duration::from_millis(100);
 
@@ -38,7 +38,7 @@ impl ClientInner {
     /// Reads a small chunk in a batch, unless it should be read alone.
     pub(crate) async fn read_in_batch(self: &Arc<Self>, read: SmallRead) -> JoinOutcome<Bytes> {
         let bytes = read.length as usize;
-        self.combine(&self.queues.reads, read, bytes, send_reads)
+        self.join_batch(&self.queues.reads, read, bytes, send_reads)
             .await
     }
 }
@@ -75,7 +75,7 @@ async fn plan_piece_reads(
     (0..scheme.needed() as u8).map(piece).collect()
 }
 
-async fn send_reads(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
+async fn send_reads(store: Arc<ClientInner>, calls: Vec<(SmallRead, WaitingCaller<Bytes>)>) {
     let mut groups: HashMap<Target, Vec<PieceRead>> = HashMap::new();
     let mut chunks = Vec::new();
     for (read, caller) in calls {
@@ -95,14 +95,22 @@ async fn send_reads(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes
             piece
         });
 
-        chunks.push(deliver(read, pieces.collect(), allowance, caller));
+        chunks.push(deliver_verified_chunk(
+            read,
+            pieces.collect(),
+            allowance,
+            caller,
+        ));
     }
 
     // Errors are ignored here. A chunk that fails is read again individually, and that read records
     // whether the node is down, slow or corrupt.
-    let reads = groups
-        .into_iter()
-        .map(|(target, group)| progress::timeout(TIMEOUT, read_group(&store, target, group)));
+    let reads = groups.into_iter().map(|(target, group)| {
+        progress::timeout(
+            BATCH_READ_TIMEOUT,
+            read_pieces_from_node(&store, target, group),
+        )
+    });
     join(join_all(reads), join_all(chunks)).await;
 }
 
@@ -129,11 +137,11 @@ async fn collect_pieces(
 }
 
 /// Replies to `caller` with the chunk if all its pieces arrive and the chunk matches its id.
-async fn deliver(
+async fn deliver_verified_chunk(
     read: SmallRead,
     pieces: Vec<oneshot::Receiver<Vec<u8>>>,
     allowance: Duration,
-    caller: Caller<Bytes>,
+    caller: WaitingCaller<Bytes>,
 ) {
     let Some(pieces) = collect_pieces(pieces, allowance).await else {
         return;
@@ -151,7 +159,7 @@ async fn deliver(
 }
 
 /// Reads pieces from one node.
-async fn read_group(
+async fn read_pieces_from_node(
     store: &ClientInner,
     target: Target,
     group: Vec<PieceRead>,
@@ -163,7 +171,7 @@ async fn read_group(
     );
     let mut reply = store.endpoint.ask(&target, &request, STALL_TIMEOUT).await?;
     let Response::ReadBatch(lengths) = reply.response else {
-        return Err(unexpected());
+        return Err(unexpected_response());
     };
 
     let stall = STALL_TIMEOUT + store.endpoint.allowance([&target]);

@@ -9,7 +9,7 @@ use wmall_proto::identity::Scope;
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UserCommand};
 
 use crate::error::ClientError;
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 impl Client {
     /// Creates an access key for `user`, limited to `scopes` unless they are empty. The secret cannot be read later.
@@ -23,7 +23,7 @@ impl Client {
         let secret = Secret(wmall_base::random::bytes());
         let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
 
-        self.administer(UserCommand::CreateKey {
+        self.run_admin_command(UserCommand::CreateKey {
             id,
             secret: secret.clone(),
             user,
@@ -36,7 +36,7 @@ impl Client {
 
     /// Removes an access key.
     pub async fn remove_key(&self, id: KeyId) -> Result<(), ClientError> {
-        self.administer(UserCommand::RemoveKey(id)).await
+        self.run_admin_command(UserCommand::RemoveKey(id)).await
     }
 
     /// Lists all access keys, including expired ones.
@@ -48,7 +48,7 @@ impl Client {
                 .read(Query::Keys(all.last().map(|key| key.id)))
                 .await?
             else {
-                return Err(unexpected().into());
+                return Err(unexpected_response().into());
             };
 
             all.extend(page);
@@ -66,10 +66,14 @@ impl Client {
     /// Like [`Client::look_up_key`], but also returns the signing secret, whether it was generated
     /// or imported.
     pub async fn look_up_secret(&self, id: KeyId) -> Result<(KeyGrant, String), ClientError> {
-        match self.inner.ask(MetadataRequest::LookUpKey(id)).await? {
+        match self
+            .inner
+            .call_leader(MetadataRequest::LookUpKey(id))
+            .await?
+        {
             Response::Key(grant) => Ok((grant.clone(), grant.secret.expose())),
             Response::ImportedKey(grant, imported) => Ok((grant, imported.secret)),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -82,7 +86,7 @@ impl Client {
         ttl: Option<Duration>,
     ) -> Result<(), ClientError> {
         let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
-        self.administer(UserCommand::ImportKey {
+        self.run_admin_command(UserCommand::ImportKey {
             key,
             user,
             scopes,
@@ -97,7 +101,7 @@ impl Client {
         let mut all = BTreeMap::new();
         loop {
             match self
-                .read_if_known(Query::ImportedKeys(all.keys().next_back().copied()))
+                .read_if_query_known(Query::ImportedKeys(all.keys().next_back().copied()))
                 .await?
             {
                 Some(QueryReply::ImportedKeys(names)) if !names.is_empty() => {

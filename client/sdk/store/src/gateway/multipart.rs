@@ -6,7 +6,7 @@ use wmall_proto::{BucketName, ObjectName, UploadId};
 
 use crate::error::ClientError;
 use crate::seal::BindingSubject;
-use crate::store::{Client, unexpected};
+use crate::store::{Client, unexpected_response};
 
 impl Client {
     /// Starts a multipart upload, whose parts an [`ObjectWriter`](crate::ObjectWriter) writes.
@@ -17,7 +17,11 @@ impl Client {
         attributes: Attributes,
     ) -> Result<UploadId, ClientError> {
         self.inner.ensure_map_and_time().await?;
-        let attributes = self.inner.bucket_storage(&bucket).await?.seal(attributes)?;
+        let attributes = self
+            .inner
+            .bucket_storage(&bucket)
+            .await?
+            .seal_attributes(attributes)?;
 
         // Lifecycle rules measure the upload's age from this time. A lagging cluster clock must not
         // make the upload expire early.
@@ -55,7 +59,7 @@ impl Client {
             .await?
         {
             QueryReply::Multiparts(uploads, more) => Ok((uploads, more)),
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 
@@ -92,13 +96,13 @@ impl Client {
                         purpose: Purpose::Part(upload.id, part.number),
                         file: part.file,
                     };
-                    storage.correct_size(&mut part.size);
-                    part.attributes =
-                        storage.open(std::mem::take(&mut part.attributes), Some(subject))?;
+                    storage.convert_to_plaintext_size(&mut part.size);
+                    part.attributes = storage
+                        .open_attributes(std::mem::take(&mut part.attributes), Some(subject))?;
                 }
-                Ok((storage.open(attributes, None)?, parts, more))
+                Ok((storage.open_attributes(attributes, None)?, parts, more))
             }
-            _ => Err(unexpected().into()),
+            _ => Err(unexpected_response().into()),
         }
     }
 }

@@ -21,13 +21,13 @@ use crate::queues::SmallRead;
 use crate::store::ClientInner;
 
 /// How long a read from one slot may make no progress.
-pub(super) const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const SLOT_READ_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long to keep retrying the read of a chunk, not counting time in which this process was
 /// suspended.
 ///
 /// However long one attempt over all the chunk's disks takes, it uses up at most half of this time.
 /// A slow link therefore still gets a retry.
-const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
+const CHUNK_RETRY_TIME_LIMIT: Duration = Duration::from_secs(40);
 /// Delay between rounds over all slots.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -61,13 +61,13 @@ impl WantedPiece {
 
 impl ClientInner {
     /// Fetches the only chunk of a small file. The first attempt may be part of a batch.
-    pub(crate) async fn fetch_small(
+    pub(crate) async fn fetch_small_chunk(
         self: &Arc<Self>,
         pool: PoolId,
         (chunk, origin): (ChunkId, ChunkOrigin),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
-        let pass = self.pass(origin).await?;
+        let pass = self.read_pass_for(origin).await?;
         match self
             .read_in_batch(SmallRead {
                 pool,
@@ -101,7 +101,7 @@ impl ClientInner {
             // Fail at once if the read grant is permanently denied, because retrying the data nodes
             // cannot help.
             if let Some(error) = self
-                .pass(origin)
+                .read_pass_for(origin)
                 .await
                 .err()
                 .filter(|error| !error.code.is_transient())
@@ -110,7 +110,9 @@ impl ClientInner {
             }
 
             if !self.map.topology().pools.contains_key(&pool) {
-                pool = Box::pin(self.next_pool(origin, pool)).await.unwrap_or(pool);
+                pool = Box::pin(self.next_pool_storing_file(origin, pool))
+                    .await
+                    .unwrap_or(pool);
             }
             let topology = self.map.topology();
             let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
@@ -136,9 +138,10 @@ impl ClientInner {
 
             deadline_extension += self
                 .running_clock
-                .since(round_start)
-                .saturating_sub(CHUNK_DEADLINE / 2);
-            if self.running_clock.since(begun) + RETRY_DELAY >= CHUNK_DEADLINE + deadline_extension
+                .running_time_since(round_start)
+                .saturating_sub(CHUNK_RETRY_TIME_LIMIT / 2);
+            if self.running_clock.running_time_since(begun) + RETRY_DELAY
+                >= CHUNK_RETRY_TIME_LIMIT + deadline_extension
             {
                 let reason =
                     format!("cannot read chunk {chunk} from its data nodes; last error: {error}");
@@ -147,7 +150,7 @@ impl ClientInner {
             }
 
             if topology.pools.len() > 1
-                && let Some(current) = Box::pin(self.next_pool(origin, pool)).await
+                && let Some(current) = Box::pin(self.next_pool_storing_file(origin, pool)).await
             {
                 pool = current;
                 if !tried.contains(&pool) {
@@ -163,7 +166,7 @@ impl ClientInner {
 
     /// Returns the next pool after `pool` that stores the chunk's file. Returns the file's first
     /// pool if `pool` is its last or no longer stores it.
-    async fn next_pool(&self, origin: ChunkOrigin, pool: PoolId) -> Option<PoolId> {
+    async fn next_pool_storing_file(&self, origin: ChunkOrigin, pool: PoolId) -> Option<PoolId> {
         let pools = self
             .file_page(origin.file, u64::MAX)
             .await
@@ -196,7 +199,7 @@ impl ClientInner {
             }
 
             let hedge = if waiting.len() == 0 {
-                SLOT_TIMEOUT
+                SLOT_READ_TIMEOUT
             } else {
                 self.hedge_delay(&slots, wanted.length)
             };
@@ -227,8 +230,9 @@ impl ClientInner {
         slot: &SlotTarget,
         wanted: WantedPiece,
     ) -> Result<Vec<Bytes>, RpcError> {
-        let reading =
-            Box::pin(self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)));
+        let reading = Box::pin(self.call_with_read_pass(wanted.origin, |pass| {
+            self.read_piece_and_record_latency(slot, wanted, pass)
+        }));
         // If the node is at this client's site, skip the limit on bytes in flight. Waiting for that
         // limit could take longer than the hedge delay, and trigger a needless second read.
         if self.endpoint.allowance([&slot.target]).is_zero() {
@@ -239,7 +243,7 @@ impl ClientInner {
             .await
     }
 
-    async fn read_timed(
+    async fn read_piece_and_record_latency(
         &self,
         slot: &SlotTarget,
         wanted: WantedPiece,
@@ -253,7 +257,11 @@ impl ClientInner {
             is_valid_sample: None,
         };
         let begun = self.running_clock.now();
-        let outcome = progress::timeout(SLOT_TIMEOUT, self.read_whole(slot, &wanted, pass)).await;
+        let outcome = progress::timeout(
+            SLOT_READ_TIMEOUT,
+            self.read_whole_piece(slot, &wanted, pass),
+        )
+        .await;
 
         // Do not blame the node if this process was suspended during the read.
         let was_suspended = self.running_clock.suspended_since(begun).is_some();
@@ -280,7 +288,7 @@ impl ClientInner {
                 _ if was_suspended => {}
                 // The grant needs renewing, which is not the node's fault.
                 ErrorCode::Denied if pass.is_some() => {}
-                _ => self.map.avoid(slot, error.code),
+                _ => self.map.avoid_after_failure(slot, error.code),
             }
         }
         outcome
@@ -304,16 +312,16 @@ impl ClientInner {
             digest,
         };
         let check = attach_passes(
-            self.grants.cached(wanted.origin),
+            self.grants.cached_pass(wanted.origin),
             DataRequest::CheckPiece(check),
         );
 
         wmall_tasks::spawn(async move {
-            let _ = endpoint.call(&target, &check, SLOT_TIMEOUT).await;
+            let _ = endpoint.call(&target, &check, SLOT_READ_TIMEOUT).await;
         });
     }
 
-    pub(super) async fn read_whole(
+    pub(super) async fn read_whole_piece(
         &self,
         slot: &SlotTarget,
         wanted: &WantedPiece,
@@ -341,7 +349,7 @@ impl ClientInner {
 
         let call = self
             .endpoint
-            .open(&slot.target, &read, SLOT_TIMEOUT)
+            .open(&slot.target, &read, SLOT_READ_TIMEOUT)
             .await?;
         let mut reply = call.finish().await?;
 

@@ -1,7 +1,7 @@
 //! Downloads files. Chunks are fetched concurrently, and each is verified against its hash before any of its
 //! bytes reach the caller. A slow, unresponsive or corrupt source is replaced by another slot.
 //!
-//! At most [`WINDOW_BYTES`] of chunks are in flight.
+//! At most [`MAX_BYTES_IN_FLIGHT`] of chunks are in flight.
 
 mod hedge;
 mod salvage;
@@ -27,13 +27,13 @@ pub(crate) use hedge::WantedPiece;
 
 use crate::error::ClientError;
 use crate::grants::ChunkOrigin;
-use crate::seal::{ID_BYTES, Opener, SealKeys, content_size};
-use crate::store::{Client, ClientInner, Progress, unexpected};
+use crate::seal::{KEY_ID_BYTES, Opener, SealKeys, content_size};
+use crate::store::{Client, ClientInner, Progress, unexpected_response};
 
 /// Maximum bytes of chunks in flight.
-const WINDOW_BYTES: usize = 48 << 20;
+const MAX_BYTES_IN_FLIGHT: usize = 48 << 20;
 /// Maximum number of chunks in flight, however small they are.
-const WINDOW_CHUNKS: usize = 32;
+const MAX_CHUNKS_IN_FLIGHT: usize = 32;
 
 /// The file or object to download.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl Client {
         source: &Source,
         range: Option<Range<u64>>,
     ) -> Result<Download, ClientError> {
-        let (page, pool, keys) = self.first_page_with_keys(source).await?;
+        let (page, pool, keys) = self.first_manifest_page_with_keys(source).await?;
         let (manifest, pool) = self.complete_manifest(page, pool).await?;
         Download::new(self.inner.clone(), Arc::new(manifest), pool, range, keys)
     }
@@ -166,12 +166,12 @@ impl Client {
         )
     }
 
-    async fn first_page_with_keys(
+    async fn first_manifest_page_with_keys(
         &self,
         source: &Source,
     ) -> Result<(FilePage, Option<PoolId>, Option<SealKeys>), ClientError> {
         let Source::Object(bucket, name) = source else {
-            return Ok((self.first_page(source).await?.0, None, None));
+            return Ok((self.first_manifest_page(source).await?.0, None, None));
         };
         let (found, keys) = self.inner.find_object(bucket, name, false).await?;
         Ok((found.file, Some(found.pool), keys?))
@@ -183,7 +183,7 @@ impl Client {
     ///
     /// `OutOfBounds` if the file has more than `max_bytes`, or as [`Client::get`] and [`Download::next`].
     pub async fn read(&self, source: &Source, max_bytes: u64) -> Result<Vec<u8>, ClientError> {
-        let (page, pool, keys) = self.first_page_with_keys(source).await?;
+        let (page, pool, keys) = self.first_manifest_page_with_keys(source).await?;
         let mut bytes = Vec::new();
         if keys
             .as_ref()
@@ -210,21 +210,24 @@ impl Client {
     /// `NotFound` if the file, bucket or object does not exist, `Corrupt` if the returned metadata does not
     /// match the file id.
     pub async fn manifest(&self, source: &Source) -> Result<(Manifest, PoolId), ClientError> {
-        let (page, pool) = self.first_page(source).await?;
+        let (page, pool) = self.first_manifest_page(source).await?;
         self.complete_manifest(page, pool).await
     }
 
     /// Returns the start of a file's chunk list, and for an object its bucket's pool.
-    async fn first_page(&self, source: &Source) -> Result<(FilePage, Option<PoolId>), ClientError> {
+    async fn first_manifest_page(
+        &self,
+        source: &Source,
+    ) -> Result<(FilePage, Option<PoolId>), ClientError> {
         self.inner.ensure_map().await?;
         let (page, pool) = match source {
             Source::File(id) => (self.inner.file_page(*id, 0).await?, None),
             Source::Object(bucket, name) => {
                 let ResolvedObject {
                     record, pool, file, ..
-                } = self.inner.resolve(bucket, name, false).await?;
+                } = self.inner.resolve_object(bucket, name, false).await?;
                 if record.file != file.id {
-                    return Err(unexpected().into());
+                    return Err(unexpected_response().into());
                 }
                 (file, Some(pool))
             }
@@ -289,7 +292,10 @@ impl Client {
 
 impl ClientInner {
     /// Reads from any metadata node. That node may lag, so a `NotFound` is retried at the leader.
-    pub(crate) async fn read_existing(&self, query: Query) -> Result<QueryReply, RpcError> {
+    pub(crate) async fn read_with_leader_fallback(
+        &self,
+        query: Query,
+    ) -> Result<QueryReply, RpcError> {
         match self.read_stale(query.clone()).await {
             Err(error) if error.code == ErrorCode::NotFound => self.read(query).await,
             reply => reply,
@@ -300,16 +306,16 @@ impl ClientInner {
     /// `NotFound` may come from a lagging node, so it is confirmed with a linearizable read.
     pub(crate) async fn file_page(&self, id: FileId, first: u64) -> Result<FilePage, RpcError> {
         let query = Query::File { id, first };
-        let reply = self.read_existing(query).await?;
+        let reply = self.read_with_leader_fallback(query).await?;
         match reply {
             QueryReply::File(page) => Ok(page),
-            _ => Err(unexpected()),
+            _ => Err(unexpected_response()),
         }
     }
 }
 
 /// Clamps a range to the file's size, or rejects it, following HTTP (RFC 9110, section 14.1.2).
-fn check_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcError> {
+fn clamp_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcError> {
     let Some(range) = range else {
         return Ok(0..size);
     };
@@ -357,7 +363,7 @@ impl Download {
         let size = keys
             .as_ref()
             .map_or(Ok(manifest.size()), |_| content_size(manifest.size()))?;
-        let range = check_range(range, size)?;
+        let range = clamp_range(range, size)?;
         let length = range.end - range.start;
 
         let sealed = keys.map(|keys| (keys.clone(), keys.opener(size, range.clone())));
@@ -419,14 +425,14 @@ impl Download {
         let Some(keys) = self.keys().filter(|keys| keys.count() > 1) else {
             return Ok(self.keys().cloned());
         };
-        Ok(Some(keys.only(&self.key_id().await?)?))
+        Ok(Some(keys.restricted_to_key(&self.key_id().await?)?))
     }
 
     /// Reads the id of the sealing key from the start of the stored file. Pads the id with zeros if
     /// the file is too short.
-    pub(crate) async fn key_id(&self) -> Result<[u8; ID_BYTES], ClientError> {
-        let mut id = [0; ID_BYTES];
-        let range = (self.manifest.size() > 0).then_some(0..ID_BYTES as u64);
+    pub(crate) async fn key_id(&self) -> Result<[u8; KEY_ID_BYTES], ClientError> {
+        let mut id = [0; KEY_ID_BYTES];
+        let range = (self.manifest.size() > 0).then_some(0..KEY_ID_BYTES as u64);
         let start = Self::new(
             self.store.clone(),
             self.manifest.clone(),
@@ -475,7 +481,7 @@ impl Download {
             }
 
             self.failure.clone().map_or(Ok(()), Err)?;
-            if !self.fetch_next().await {
+            if !self.await_next_chunk().await {
                 return Ok(None);
             }
         }
@@ -484,7 +490,7 @@ impl Download {
     /// Fetches a small file now, so that reading it later does not wait.
     pub(crate) async fn prefetch(&mut self) {
         if self.is_small() {
-            self.fetch_next().await;
+            self.await_next_chunk().await;
         }
     }
 
@@ -494,8 +500,8 @@ impl Download {
     }
 
     /// Waits for the next chunk, and stores its bytes or its error. Returns false if no chunk is left.
-    async fn fetch_next(&mut self) -> bool {
-        self.fill_window();
+    async fn await_next_chunk(&mut self) -> bool {
+        self.start_chunk_fetches();
         // The fetch leaves the queue only when it is complete, in case this future is dropped.
         let Some((within, task)) = self.running.front_mut() else {
             return false;
@@ -512,8 +518,8 @@ impl Download {
 
         match fetched {
             Ok(parts) => {
-                self.fill_window();
-                self.ready = clip(parts, within);
+                self.start_chunk_fetches();
+                self.ready = slice_parts(parts, within);
             }
             Err(error) => self.failure = Some(error),
         }
@@ -549,8 +555,9 @@ impl Download {
         Ok(written)
     }
 
-    fn fill_window(&mut self) {
-        let window = (WINDOW_BYTES / self.manifest.chunk_size() as usize).clamp(2, WINDOW_CHUNKS);
+    fn start_chunk_fetches(&mut self) {
+        let window = (MAX_BYTES_IN_FLIGHT / self.manifest.chunk_size() as usize)
+            .clamp(2, MAX_CHUNKS_IN_FLIGHT);
         while self.running.len() < window {
             let Some(slice) = self.waiting.pop_front() else {
                 return;
@@ -558,12 +565,12 @@ impl Download {
 
             let store = self.store.clone();
             let pool = self.pool;
-            let chunk = ChunkOrigin::chunk(&self.manifest, slice.number);
+            let chunk = ChunkOrigin::chunk_with_origin(&self.manifest, slice.number);
             let length = self.manifest.chunk_length(slice.number);
             let is_small = self.is_small();
             let fetch = async move {
                 match is_small {
-                    true => store.fetch_small(pool, chunk, length).await,
+                    true => store.fetch_small_chunk(pool, chunk, length).await,
                     false => Box::pin(store.fetch_chunk(pool, chunk, length)).await,
                 }
             };
@@ -579,7 +586,7 @@ impl Download {
 }
 
 /// Returns the bytes in range `within` of the concatenated `parts`, without copying.
-fn clip(parts: Vec<Bytes>, within: Range<usize>) -> VecDeque<Bytes> {
+fn slice_parts(parts: Vec<Bytes>, within: Range<usize>) -> VecDeque<Bytes> {
     let mut at = 0;
     let mut out = VecDeque::with_capacity(parts.len());
     for part in parts {
@@ -626,17 +633,17 @@ mod tests {
 
     #[test]
     fn ranges_outside_the_file_are_refused() {
-        assert_eq!(check_range(None, 0).unwrap(), 0..0);
-        assert_eq!(check_range(Some(0..10), 10).unwrap(), 0..10);
+        assert_eq!(clamp_range(None, 0).unwrap(), 0..0);
+        assert_eq!(clamp_range(Some(0..10), 10).unwrap(), 0..10);
         assert_eq!(
-            check_range(Some(4..u64::MAX), 10).unwrap(),
+            clamp_range(Some(4..u64::MAX), 10).unwrap(),
             4..10,
             "it ends where the file does"
         );
 
         for bad in [10..11, 5..5, 0..0] {
             assert_eq!(
-                check_range(Some(bad), 10).unwrap_err().code,
+                clamp_range(Some(bad), 10).unwrap_err().code,
                 ErrorCode::RangeOutOfBounds
             );
         }
@@ -647,7 +654,7 @@ mod tests {
         let whole: Vec<u8> = (0..100).collect();
         let parts: Vec<Bytes> = whole.chunks(7).map(Bytes::copy_from_slice).collect();
         for (start, end) in [(0, 100), (0, 1), (6, 8), (7, 14), (99, 100), (20, 80)] {
-            let clipped: Vec<u8> = clip(parts.clone(), start..end)
+            let clipped: Vec<u8> = slice_parts(parts.clone(), start..end)
                 .into_iter()
                 .flat_map(|b| b.to_vec())
                 .collect();

@@ -14,7 +14,7 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, RpcError, Scheme, Topology};
 use wmall_transport::Target;
 use wmall_transport::progress;
 
-use super::hedge::{SLOT_TIMEOUT, WantedPiece};
+use super::hedge::{SLOT_READ_TIMEOUT, WantedPiece};
 use crate::error::ClientError;
 use crate::grants::ChunkOrigin;
 use crate::map::SlotTarget;
@@ -40,7 +40,7 @@ impl Client {
             what: "writing the output",
             source,
         };
-        self.inner.refresh().await?;
+        self.inner.refresh_map().await?;
 
         let mut written = 0;
         for (number, chunk) in manifest.chunks().iter().enumerate() {
@@ -57,7 +57,7 @@ impl Client {
                     .and_then(|grant| grant.pass(0));
             }
 
-            let chunk = ChunkOrigin::chunk(manifest, number);
+            let chunk = ChunkOrigin::chunk_with_origin(manifest, number);
             let length = manifest.chunk_length(number);
             for part in self.inner.find_chunk(chunk, length, pass).await? {
                 writer.write_all(&part).await.map_err(failed)?;
@@ -85,11 +85,14 @@ impl ClientInner {
                 let scheme = entry.pool.scheme;
                 let places = match topology.row_of(*pool, &chunk) {
                     Some((_, row)) if !is_exhaustive => self.map.read_targets(&topology, row, 0),
-                    _ => every_place(&topology, scheme),
+                    _ => all_slots_on_all_disks(&topology, scheme),
                 };
                 let whole = WantedPiece::replica(*pool, chunk, origin, length);
                 let found = match scheme.is_striped() {
-                    true => self.find_stripe(&places, scheme, whole, pass).await,
+                    true => {
+                        self.recover_chunk_from_shards(&places, scheme, whole, pass)
+                            .await
+                    }
                     false => self.find_piece(&places, whole, pass).await,
                 };
                 if let Some(parts) = found {
@@ -111,8 +114,11 @@ impl ClientInner {
         pass: Option<Pass>,
     ) -> Option<Vec<Bytes>> {
         for place in places {
-            if let Ok(Ok(parts)) =
-                progress::timeout(SLOT_TIMEOUT, self.read_whole(place, &wanted, pass)).await
+            if let Ok(Ok(parts)) = progress::timeout(
+                SLOT_READ_TIMEOUT,
+                self.read_whole_piece(place, &wanted, pass),
+            )
+            .await
             {
                 return Some(parts);
             }
@@ -121,7 +127,7 @@ impl ClientInner {
     }
 
     /// Reads all shards of a chunk, and decodes them without their digests.
-    pub(super) async fn find_stripe(
+    pub(super) async fn recover_chunk_from_shards(
         &self,
         places: &[SlotTarget],
         scheme: Scheme,
@@ -159,7 +165,7 @@ impl ClientInner {
 }
 
 /// Lists every slot on every disk.
-fn every_place(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
+fn all_slots_on_all_disks(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
     let slots = if scheme.is_striped() {
         scheme.width() as u8
     } else {
@@ -175,7 +181,7 @@ fn every_place(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
             is_unresponsive: false,
             slow: false,
             moving: true,
-            is_filling: false,
+            is_move_destination: false,
         })
     };
 

@@ -17,10 +17,10 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme};
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{Progress, inherit};
 
-use super::hedge::{SLOT_TIMEOUT, WantedPiece};
+use super::hedge::{SLOT_READ_TIMEOUT, WantedPiece};
 use crate::grants::ChunkOrigin;
 use crate::map::SlotTarget;
-use crate::store::{ClientInner, unexpected};
+use crate::store::{ClientInner, unexpected_response};
 
 /// The shards of a chunk received so far.
 struct ShardRead {
@@ -41,7 +41,7 @@ struct ShardRead {
 }
 
 impl ShardRead {
-    fn wanted(&self, slot: u8) -> WantedPiece {
+    fn wanted_shard(&self, slot: u8) -> WantedPiece {
         let length = self.scheme.piece_length(self.length);
         WantedPiece {
             pool: self.pool,
@@ -169,7 +169,7 @@ impl ClientInner {
 
         loop {
             if shard_read.received_count() >= scheme.needed()
-                && let Some(parts) = self.assemble(&mut shard_read, &slots).await?
+                && let Some(parts) = self.assemble_chunk(&mut shard_read, &slots).await?
             {
                 return Ok(parts);
             }
@@ -179,7 +179,7 @@ impl ClientInner {
             {
                 let store = self.clone();
                 let slot = slot.clone();
-                let wanted = shard_read.wanted(slot.slot);
+                let wanted = shard_read.wanted_shard(slot.slot);
                 let reading =
                     async move { (slot.slot, slot.disk, store.read_slot(&slot, wanted).await) };
                 running.spawn_boxed(inherit(progress.track(reading)).in_current_span());
@@ -190,7 +190,7 @@ impl ClientInner {
 
             let piece_length = scheme.piece_length(length);
             let hedge = if waiting.len() == 0 {
-                SLOT_TIMEOUT
+                SLOT_READ_TIMEOUT
             } else {
                 self.hedge_delay(&slots, piece_length)
             };
@@ -209,7 +209,7 @@ impl ClientInner {
 
     /// Assembles the chunk from the received shards. Returns `None` if corrupt shards were dropped and more
     /// are needed.
-    async fn assemble(
+    async fn assemble_chunk(
         &self,
         shard_read: &mut ShardRead,
         slots: &[SlotTarget],
@@ -249,7 +249,7 @@ impl ClientInner {
                     target,
                     &WantedPiece {
                         digest,
-                        ..shard_read.wanted(slot)
+                        ..shard_read.wanted_shard(slot)
                     },
                 );
             }
@@ -290,7 +290,12 @@ impl ClientInner {
                     ..
                 } = shard_read;
                 let whole = WantedPiece::replica(pool, chunk, origin, length);
-                let finding = self.find_stripe(slots, scheme, whole, self.pass(origin).await?);
+                let finding = self.recover_chunk_from_shards(
+                    slots,
+                    scheme,
+                    whole,
+                    self.read_pass_for(origin).await?,
+                );
                 Box::pin(finding).await.map(Some).ok_or(error)
             }
             outcome => outcome.map(Some),
@@ -311,7 +316,7 @@ impl ClientInner {
         };
 
         let QueryReply::Chunk(views) = reply else {
-            return Err(unexpected());
+            return Err(unexpected_response());
         };
         let view = views.into_iter().find(|v| v.pool == pool);
         view.map(|v| v.digests)

@@ -12,18 +12,18 @@ use wmall_proto::receipt::{ReceiptProof, SignedReceipt};
 use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{ChunkId, ErrorCode, PgRow, PoolId, RpcError, Topology, UploadId};
 
-use super::refusals::Refusals;
+use super::refusals::SlotRefusals;
 use crate::combiner::JoinOutcome;
 use crate::map::SlotTarget;
 use crate::queues::{PUT_TIMEOUT, SmallPut};
-use crate::store::{ClientInner, unexpected};
+use crate::store::{ClientInner, unexpected_response};
 
 /// How long to keep retrying the upload of a chunk, not counting time in which this process was
 /// suspended.
 ///
 /// However long one attempt takes, it uses up at most [`PUT_TIMEOUT`] of this time. A slow link
 /// therefore still gets retries.
-const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
+const CHUNK_RETRY_TIME_LIMIT: Duration = Duration::from_secs(40);
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -38,14 +38,14 @@ pub(super) struct ChunkPut {
 
 /// The receipts collected for a chunk, by slot, and the version of the replica set that they are valid for.
 #[derive(Default)]
-pub(super) struct Receipts {
+pub(super) struct ChunkReceipts {
     pub(super) row_version: u64,
     pub(super) slots: BTreeMap<u8, ReceiptProof>,
     /// Whether the chunk is the only one in its commit.
     pub(super) is_only_chunk: bool,
 }
 
-impl Receipts {
+impl ChunkReceipts {
     pub(super) fn into_commit(
         self,
         id: ChunkId,
@@ -67,7 +67,7 @@ impl ChunkPut {
     /// Adds the receipts that have the expected digest. `digests` is empty for a replicated pool.
     pub(super) fn add_receipts(
         &self,
-        receipts: &mut Receipts,
+        receipts: &mut ChunkReceipts,
         id: ChunkId,
         digests: &[PieceDigest],
         received: Vec<SignedReceipt>,
@@ -97,7 +97,7 @@ impl ChunkPut {
     }
 
     /// Sends the only chunk of a small file. The first attempt may be part of a batch.
-    pub(super) async fn run_small(
+    pub(super) async fn upload_small_chunk(
         &self,
         id: ChunkId,
         bytes: Bytes,
@@ -119,11 +119,13 @@ impl ChunkPut {
             .await
         {
             JoinOutcome::Done(stored) => stored,
-            _single @ JoinOutcome::Single { .. } => return Box::pin(self.run(id, bytes)).await,
+            _single @ JoinOutcome::Single { .. } => {
+                return Box::pin(self.upload_chunk(id, bytes)).await;
+            }
         };
 
-        let (_, digests) = self.encode(&bytes)?;
-        let mut receipts = Receipts {
+        let (_, digests) = self.encode_shards(&bytes)?;
+        let mut receipts = ChunkReceipts {
             row_version: stored.row_version,
             slots: BTreeMap::new(),
             is_only_chunk: true,
@@ -137,7 +139,7 @@ impl ChunkPut {
     }
 
     /// Returns whether the receipts are enough, and are for the current version of the replica set.
-    pub(super) fn is_durable(&self, id: ChunkId, receipts: &Receipts) -> bool {
+    pub(super) fn is_durable(&self, id: ChunkId, receipts: &ChunkReceipts) -> bool {
         let topology = self.store.map.topology();
         topology.row_of(self.pool, &id).is_some_and(|(_, row)| {
             row.version == receipts.row_version
@@ -155,12 +157,12 @@ impl ChunkPut {
         id: ChunkId,
         bytes: Bytes,
         digests: Vec<PieceDigest>,
-        mut receipts: Receipts,
+        mut receipts: ChunkReceipts,
     ) -> Result<ChunkCommit, RpcError> {
         let running = &self.store.running_clock;
         let begun = running.now();
         let mut deadline_extension = Duration::ZERO;
-        let mut refusals = Refusals::default();
+        let mut refusals = SlotRefusals::default();
 
         loop {
             let topology = self.store.map.topology();
@@ -179,7 +181,7 @@ impl ChunkPut {
                 refusals: &mut refusals,
             };
             let error = match self
-                .attempt(&topology, row, id, &bytes, &digests, &mut results)
+                .attempt_missing_slots(&topology, row, id, &bytes, &digests, &mut results)
                 .await
             {
                 Ok(())
@@ -202,8 +204,12 @@ impl ChunkPut {
                 return Err(verdict);
             }
 
-            deadline_extension += running.since(attempt_start).saturating_sub(PUT_TIMEOUT);
-            if running.since(begun) + RETRY_DELAY >= CHUNK_DEADLINE + deadline_extension {
+            deadline_extension += running
+                .running_time_since(attempt_start)
+                .saturating_sub(PUT_TIMEOUT);
+            if running.running_time_since(begun) + RETRY_DELAY
+                >= CHUNK_RETRY_TIME_LIMIT + deadline_extension
+            {
                 let reason = match running.suspended_since(attempt_start) {
                     Some(time) => {
                         format!(
@@ -230,7 +236,10 @@ impl ChunkPut {
 
     /// Computes each slot's shard and its digest, or nothing for a replicated pool. Encoding is deterministic,
     /// so the client does not have to trust a node's digests.
-    pub(super) fn encode(&self, bytes: &Bytes) -> Result<(Vec<Bytes>, Vec<PieceDigest>), RpcError> {
+    pub(super) fn encode_shards(
+        &self,
+        bytes: &Bytes,
+    ) -> Result<(Vec<Bytes>, Vec<PieceDigest>), RpcError> {
         let topology = self.store.map.topology();
         let scheme = topology.pools.get(&self.pool).map(|t| t.pool.scheme);
         let Some(scheme) = scheme.filter(|s| s.is_striped()) else {
@@ -247,7 +256,7 @@ impl ChunkPut {
 
     /// Makes one attempt to fill the slots that have no receipt. Sends the chunk to the best of
     /// these slots, which relays it to the rest.
-    async fn attempt(
+    async fn attempt_missing_slots(
         &self,
         topology: &Topology,
         row: &PgRow,
@@ -260,7 +269,7 @@ impl ChunkPut {
         slots.retain(|s| !receipts.slots.contains_key(&s.slot));
         let mut slots = self.store.nearest_first(slots).await;
         // Slots that have rejected the chunk are tried last.
-        slots.sort_by_key(|s| refusals.has(s.slot));
+        slots.sort_by_key(|s| refusals.has_refused(s.slot));
         let Some(primary) = slots.first().cloned() else {
             return Ok(());
         };
@@ -289,7 +298,7 @@ impl ChunkPut {
         };
 
         let begun = self.store.running_clock.now();
-        let sent = self.send(&primary, request, bytes).await;
+        let sent = self.send_put_request(&primary, request, bytes).await;
         refusals.record(primary.slot, sent.as_ref().err());
         let outcome = sent?;
         self.add_receipts(receipts, id, digests, outcome.receipts);
@@ -298,21 +307,21 @@ impl ChunkPut {
         for failure in outcome.failures.iter().filter(|_| !was_suspended) {
             let node = slots.iter().find(|s| s.slot == failure.slot);
             node.iter()
-                .for_each(|s| self.store.map.avoid(s, failure.error.code));
+                .for_each(|s| self.store.map.avoid_after_failure(s, failure.error.code));
         }
         Ok(())
     }
 
     /// Sends a put request once it fits within the limit on bytes in flight to the node. After a
     /// failure, the node or its disk is tried last for a while.
-    pub(super) async fn send(
+    pub(super) async fn send_put_request(
         &self,
         to: &SlotTarget,
         request: PutRequest,
         bytes: &Bytes,
     ) -> Result<PutOutcome, RpcError> {
         let begun = self.store.running_clock.now();
-        let calling = Box::pin(self.call(to, request, bytes));
+        let calling = Box::pin(self.call_data_node(to, request, bytes));
         let sent = self
             .store
             .upload_windows
@@ -324,12 +333,12 @@ impl ChunkPut {
             && error.code != ErrorCode::StaleRow
             && self.store.running_clock.suspended_since(begun).is_none()
         {
-            self.store.map.avoid(to, error.code);
+            self.store.map.avoid_after_failure(to, error.code);
         }
         sent
     }
 
-    async fn call(
+    async fn call_data_node(
         &self,
         to: &SlotTarget,
         request: PutRequest,
@@ -345,7 +354,7 @@ impl ChunkPut {
         let _ = call.write(bytes.clone()).await;
         match call.finish().await?.response {
             Response::Put(outcome) => Ok(outcome),
-            _ => Err(unexpected()),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -369,8 +378,8 @@ impl ChunkPut {
 
 /// The receipts and rejections collected for a chunk across attempts.
 struct AttemptResults<'a> {
-    receipts: &'a mut Receipts,
-    refusals: &'a mut Refusals,
+    receipts: &'a mut ChunkReceipts,
+    refusals: &'a mut SlotRefusals,
 }
 
 /// Returns whether a retry, later or at another slot, could succeed.

@@ -16,7 +16,7 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{DataRequest, PutRequest, Query, QueryReply, Request, Response};
 use wmall_proto::{ChunkId, ErrorCode, RpcError};
 
-use super::chunk::{ChunkPut, Receipts};
+use super::chunk::{ChunkPut, ChunkReceipts};
 use crate::map::SlotTarget;
 
 /// Timeout for a data node to verify a stored piece and sign a receipt. After it, the chunk is sent instead.
@@ -31,14 +31,14 @@ impl ChunkPut {
     ) -> Result<(ChunkCommit, bool), RpcError> {
         if self.is_committed(id).await {
             return Ok((
-                Receipts::default().into_commit(id, bytes.len(), Vec::new()),
+                ChunkReceipts::default().into_commit(id, bytes.len(), Vec::new()),
                 true,
             ));
         }
 
-        let (shards, digests) = self.encode(&bytes)?;
+        let (shards, digests) = self.encode_shards(&bytes)?;
         let topology = self.store.map.topology();
-        let mut receipts = Receipts::default();
+        let mut receipts = ChunkReceipts::default();
         let mut slots = Vec::new();
         if let Some((_, row)) = topology.row_of(self.pool, &id) {
             receipts.row_version = row.version;
@@ -144,7 +144,7 @@ impl ChunkPut {
         match response {
             Ok(Response::Put(outcome)) => outcome.receipts,
             Err(error) if error.code.is_transient() => {
-                self.store.map.avoid(&slot, error.code);
+                self.store.map.avoid_after_failure(&slot, error.code);
                 Vec::new()
             }
             _ => Vec::new(),

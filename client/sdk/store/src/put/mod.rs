@@ -21,7 +21,7 @@ use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::{ErrorCode, RpcError, UploadId};
 
 pub use options::{BeforeCommit, PutOptions, PutSummary};
-use upload::{PassOutcome, Upload};
+use upload::{Upload, UploadAttemptOutcome};
 pub use writer::ObjectWriter;
 
 use crate::error::ClientError;
@@ -29,7 +29,7 @@ use crate::seal::SEGMENT;
 use crate::store::Client;
 
 /// Maximum bytes that are read and sealed at a time.
-const MAX_SEALED_READ: usize = 512 << 10;
+const MAX_SEALING_BUFFER_BYTES: usize = 512 << 10;
 
 impl Client {
     /// Uploads the contents of `reader` as one file.
@@ -81,24 +81,25 @@ impl Client {
         options: &PutOptions,
     ) -> Result<PutSummary, ClientError> {
         self.inner.ensure_map_and_time().await?;
-        self.put_all(reader, options, self.new_upload()).await
+        self.put_without_deduplication(reader, options, self.new_upload_id())
+            .await
     }
 
-    fn new_upload(&self) -> UploadId {
-        self.inner.prepare_command();
+    fn new_upload_id(&self) -> UploadId {
+        self.inner.refresh_clock_in_background();
         UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes())
     }
 
     /// Uploads every chunk, without deduplication.
-    async fn put_all<R: AsyncRead + Unpin>(
+    async fn put_without_deduplication<R: AsyncRead + Unpin>(
         &self,
         reader: &mut R,
         options: &PutOptions,
         upload: UploadId,
     ) -> Result<PutSummary, ClientError> {
         match self.put_once(reader, options, upload, false).await? {
-            PassOutcome::Done(summary, _) => Ok(summary),
-            PassOutcome::NeedChunks => {
+            UploadAttemptOutcome::Done(summary, _) => Ok(summary),
+            UploadAttemptOutcome::NeedChunks => {
                 let reason = "the metadata was restored during the upload, so the uploaded chunks may be lost";
                 Err(RpcError::new(ErrorCode::UploadFenced, reason)
                     .hint("upload the file again")
@@ -143,8 +144,10 @@ impl Client {
         let start = reader.stream_position().await.map_err(failed)?;
 
         self.inner.ensure_map_and_time().await?;
-        let upload = self.new_upload();
-        if let PassOutcome::Done(summary, _) = self.put_once(reader, options, upload, true).await? {
+        let upload = self.new_upload_id();
+        if let UploadAttemptOutcome::Done(summary, _) =
+            self.put_once(reader, options, upload, true).await?
+        {
             return Ok(summary);
         }
 
@@ -154,7 +157,8 @@ impl Client {
             .map_err(failed)?;
         // Reuse the upload id, so that the partial commits of this second attempt replace those of
         // the first, and count only once against quotas.
-        self.put_all(reader, options, upload).await
+        self.put_without_deduplication(reader, options, upload)
+            .await
     }
 
     /// Makes one pass over the input: seals it if the bucket is sealed, uploads the chunks and
@@ -165,7 +169,7 @@ impl Client {
         options: &PutOptions,
         id: UploadId,
         may_claim: bool,
-    ) -> Result<PassOutcome, ClientError> {
+    ) -> Result<UploadAttemptOutcome, ClientError> {
         let chunk_size = check_chunk_size(options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE))?;
         let storage = match &options.object {
             Some((bucket, _)) => Some(self.inner.bucket_storage(bucket).await?),
@@ -173,7 +177,12 @@ impl Client {
         };
         let pool = match (&storage, &options.pool) {
             (Some(place), None) if options.scheme.is_none() => place.pool,
-            (_, name) => self.inner.pool(name.as_ref(), options.scheme).await?.id,
+            (_, name) => {
+                self.inner
+                    .find_pool(name.as_ref(), options.scheme)
+                    .await?
+                    .id
+            }
         };
 
         let mut upload = Upload::new(self.inner.clone(), id, pool, options, may_claim);
@@ -189,7 +198,7 @@ impl Client {
             while reader.read_buf(&mut buffer).await.map_err(failed)? > 0 {
                 upload.append(&mut chunker, sealer.push(&buffer)?).await?;
                 // The buffer grows only for a large file.
-                let next = (2 * buffer.len()).min(MAX_SEALED_READ);
+                let next = (2 * buffer.len()).min(MAX_SEALING_BUFFER_BYTES);
                 buffer.clear();
                 buffer.reserve_exact(next);
             }
@@ -200,7 +209,7 @@ impl Client {
         } else {
             while reader.read_buf(&mut chunker.room()).await.map_err(failed)? > 0 {
                 if let Some(chunk) = chunker.take_full() {
-                    upload.send(chunk).await?;
+                    upload.start_chunk_upload(chunk).await?;
                 }
             }
         }

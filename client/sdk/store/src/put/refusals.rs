@@ -9,9 +9,9 @@ use wmall_proto::{ErrorCode, RpcError};
 
 /// The latest rejection from each slot.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals(BTreeMap<u8, RpcError>);
+pub(crate) struct SlotRefusals(BTreeMap<u8, RpcError>);
 
-impl Refusals {
+impl SlotRefusals {
     /// Records the result of sending to a slot. Success (`None`) or an inconclusive error clears its
     /// rejection.
     pub(crate) fn record(&mut self, slot: u8, error: Option<&RpcError>) {
@@ -43,7 +43,7 @@ impl Refusals {
     }
 
     /// Returns whether the slot has rejected the chunk.
-    pub(crate) fn has(&self, slot: u8) -> bool {
+    pub(crate) fn has_refused(&self, slot: u8) -> bool {
         self.0.contains_key(&slot)
     }
 
@@ -66,9 +66,9 @@ mod tests {
         let denied = error(ErrorCode::Denied);
         let full = error(ErrorCode::DiskFull);
         let timeout = error(ErrorCode::Timeout);
-        let mut refusals = Refusals::default();
+        let mut refusals = SlotRefusals::default();
         let verdict =
-            |r: &Refusals, slots: &[u8]| r.final_error(slots.iter().copied()).map(|e| e.code);
+            |r: &SlotRefusals, slots: &[u8]| r.final_error(slots.iter().copied()).map(|e| e.code);
         assert_eq!(
             verdict(&refusals, &[]),
             None,

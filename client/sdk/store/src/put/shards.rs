@@ -12,12 +12,12 @@ use wmall_proto::{ChunkId, PgRow, RpcError, Topology};
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{Progress, STRAGGLER_GRACE, inherit};
 
-use super::chunk::{ChunkPut, Receipts};
+use super::chunk::{ChunkPut, ChunkReceipts};
 use crate::map::SlotTarget;
 
 /// Why a chunk's shards were not sent directly to their nodes. The whole chunk is then sent to a
 /// primary data node instead.
-enum NotSent {
+enum DirectSendError {
     /// This client, the pool or the network is not suited to direct shards.
     Unsuitable,
     /// The shards failed their parity check, so their digests may be wrong too.
@@ -26,8 +26,12 @@ enum NotSent {
 
 impl ChunkPut {
     /// Sends a chunk, as shards if this client may do so.
-    pub(super) async fn run(&self, id: ChunkId, bytes: Bytes) -> Result<ChunkCommit, RpcError> {
-        let (shards, digests) = self.encode(&bytes)?;
+    pub(super) async fn upload_chunk(
+        &self,
+        id: ChunkId,
+        bytes: Bytes,
+    ) -> Result<ChunkCommit, RpcError> {
+        let (shards, digests) = self.encode_shards(&bytes)?;
         let sent = Box::pin(self.send_shards(id, bytes.len() as u32, shards, &digests)).await;
 
         match sent {
@@ -35,13 +39,13 @@ impl ChunkPut {
                 Ok(receipts.into_commit(id, bytes.len(), digests))
             }
             Ok(receipts) => self.send_until_durable(id, bytes, digests, receipts).await,
-            Err(NotSent::Unsuitable) => {
-                self.send_until_durable(id, bytes, digests, Receipts::default())
+            Err(DirectSendError::Unsuitable) => {
+                self.send_until_durable(id, bytes, digests, ChunkReceipts::default())
                     .await
             }
-            Err(NotSent::Corrupt) => {
-                let (_, digests) = self.encode(&bytes)?;
-                self.send_until_durable(id, bytes, digests, Receipts::default())
+            Err(DirectSendError::Corrupt) => {
+                let (_, digests) = self.encode_shards(&bytes)?;
+                self.send_until_durable(id, bytes, digests, ChunkReceipts::default())
                     .await
             }
         }
@@ -53,14 +57,18 @@ impl ChunkPut {
         chunk_length: u32,
         shards: Vec<Bytes>,
         digests: &[PieceDigest],
-    ) -> Result<Receipts, NotSent> {
+    ) -> Result<ChunkReceipts, DirectSendError> {
         let store = &self.store;
-        let length = shards.first().ok_or(NotSent::Unsuitable)?.len() as u32;
-        let memory = store.direct_shards.admit(length * shards.len() as u32);
-        let memory = Arc::new(memory.ok_or(NotSent::Unsuitable)?);
+        let length = shards.first().ok_or(DirectSendError::Unsuitable)?.len() as u32;
+        let memory = store
+            .direct_shards
+            .try_reserve_shard_memory(length * shards.len() as u32);
+        let memory = Arc::new(memory.ok_or(DirectSendError::Unsuitable)?);
 
         let topology = store.map.topology();
-        let (_, row) = topology.row_of(self.pool, &id).ok_or(NotSent::Unsuitable)?;
+        let (_, row) = topology
+            .row_of(self.pool, &id)
+            .ok_or(DirectSendError::Unsuitable)?;
         let slots = self.direct_targets(&topology, row)?;
         self.check_parity(&topology, &shards)?;
 
@@ -68,7 +76,9 @@ impl ChunkPut {
         let mut running = JoinSet::new();
         for target in slots {
             let slot = target.slot;
-            let digest = *digests.get(usize::from(slot)).ok_or(NotSent::Unsuitable)?;
+            let digest = *digests
+                .get(usize::from(slot))
+                .ok_or(DirectSendError::Unsuitable)?;
             let request = PutRequest {
                 upload: self.upload,
                 pool: self.pool,
@@ -86,20 +96,20 @@ impl ChunkPut {
 
             let shard = shards
                 .get(usize::from(slot))
-                .ok_or(NotSent::Unsuitable)?
+                .ok_or(DirectSendError::Unsuitable)?
                 .clone();
             let this = self.clone();
             let memory = memory.clone();
             let sending = async move {
                 let _memory = memory;
-                this.send(&target, request, &shard).await
+                this.send_put_request(&target, request, &shard).await
             };
             running.spawn_boxed(inherit(progress.track(sending)).in_current_span());
         }
 
-        let mut receipts = Receipts {
+        let mut receipts = ChunkReceipts {
             row_version: row.version,
-            ..Receipts::default()
+            ..ChunkReceipts::default()
         };
         loop {
             let next = match self.is_durable(id, &receipts) {
@@ -125,21 +135,27 @@ impl ChunkPut {
     }
 
     /// Returns the slots that get their shards directly, if enough of them are nearby and responsive.
-    fn direct_targets(&self, topology: &Topology, row: &PgRow) -> Result<Vec<SlotTarget>, NotSent> {
+    fn direct_targets(
+        &self,
+        topology: &Topology,
+        row: &PgRow,
+    ) -> Result<Vec<SlotTarget>, DirectSendError> {
         let store = &self.store;
         let mut slots = store.map.write_targets(topology, row);
         slots.retain(|slot| !slot.is_unresponsive);
         if !self.has_enough_receipts(topology, row, &slots.iter().map(|slot| slot.slot).collect()) {
-            return Err(NotSent::Unsuitable);
+            return Err(DirectSendError::Unsuitable);
         }
 
         // Send shards directly only within a site. Together they are larger than the chunk, which
         // costs too much on links between sites.
         let targets = || slots.iter().map(|slot| &slot.target);
-        if !store.endpoint.have_coded_paths(targets())
+        if !store
+            .endpoint
+            .all_accept_shards_and_coded_batches(targets())
             || !store.endpoint.allowance(targets()).is_zero()
         {
-            return Err(NotSent::Unsuitable);
+            return Err(DirectSendError::Unsuitable);
         }
 
         Ok(slots)
@@ -147,12 +163,15 @@ impl ChunkPut {
 
     /// Checks the shards' parity to detect corruption between encoding and hashing. A data node
     /// cannot detect such corruption from its single shard.
-    fn check_parity(&self, topology: &Topology, shards: &[Bytes]) -> Result<(), NotSent> {
-        let table = topology.pools.get(&self.pool).ok_or(NotSent::Unsuitable)?;
-        let stripe = Stripe::new(table.pool.scheme).map_err(|_| NotSent::Unsuitable)?;
+    fn check_parity(&self, topology: &Topology, shards: &[Bytes]) -> Result<(), DirectSendError> {
+        let table = topology
+            .pools
+            .get(&self.pool)
+            .ok_or(DirectSendError::Unsuitable)?;
+        let stripe = Stripe::new(table.pool.scheme).map_err(|_| DirectSendError::Unsuitable)?;
         if !stripe.parity_matches(shards) {
             self.store.direct_shards.record_mismatch();
-            return Err(NotSent::Corrupt);
+            return Err(DirectSendError::Corrupt);
         }
 
         Ok(())

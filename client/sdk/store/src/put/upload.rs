@@ -17,16 +17,16 @@ use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, PoolId, RpcError, Uplo
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::inherit;
 
-use super::chunk::{ChunkPut, Receipts};
+use super::chunk::{ChunkPut, ChunkReceipts};
 use super::options::{PutOptions, PutSummary};
 use crate::error::ClientError;
 use crate::seal::{BindingSubject, SealKeys};
-use crate::store::{ClientInner, Progress, unexpected};
+use crate::store::{ClientInner, Progress, unexpected_response};
 
 /// Maximum bytes of chunks in flight.
-const WINDOW_BYTES: usize = 48 << 20;
+const MAX_BYTES_IN_FLIGHT: usize = 48 << 20;
 /// Maximum number of chunks in flight, however small they are.
-const WINDOW_CHUNKS: usize = 64;
+const MAX_CHUNKS_IN_FLIGHT: usize = 64;
 /// Smaller chunks are sent without a deduplication query, which would cost as much as sending them.
 const MIN_DEDUP_BYTES: usize = 256 << 10;
 
@@ -75,7 +75,7 @@ struct DurableChunk {
 }
 
 /// The outcome of one pass over the input.
-pub(super) enum PassOutcome {
+pub(super) enum UploadAttemptOutcome {
     Done(PutSummary, VersionOutcome),
     /// Chunks must be sent again: a claimed chunk is missing or not durable enough, or a chunk was sent
     /// before a metadata restore.
@@ -100,7 +100,7 @@ impl Upload {
             may_claim,
             claimed_chunks: 0,
             must_resend: false,
-            window: Arc::new(Semaphore::new(WINDOW_BYTES)),
+            window: Arc::new(Semaphore::new(MAX_BYTES_IN_FLIGHT)),
             running: JoinSet::new(),
             done: BTreeMap::new(),
             ids: Vec::new(),
@@ -124,11 +124,15 @@ impl Upload {
     }
 
     /// Adds a chunk that is committed in the upload's pool, without sending it.
-    pub(super) async fn claim(&mut self, id: ChunkId, length: usize) -> Result<(), ClientError> {
+    pub(super) async fn add_existing_chunk(
+        &mut self,
+        id: ChunkId,
+        length: usize,
+    ) -> Result<(), ClientError> {
         let number = self.ids.len();
-        let commit = Receipts::default().into_commit(id, length, Vec::new());
+        let commit = ChunkReceipts::default().into_commit(id, length, Vec::new());
         self.ids.push(id);
-        self.record(Ok(Ok(DurableChunk {
+        self.record_durable_chunk(Ok(Ok(DurableChunk {
             number,
             commit,
             claimed: true,
@@ -137,9 +141,9 @@ impl Upload {
     }
 
     /// Starts uploading a chunk, first waiting until it fits in the window.
-    pub(super) async fn send(&mut self, bytes: Bytes) -> Result<(), ClientError> {
-        while self.running.len() >= WINDOW_CHUNKS {
-            self.join_one().await?;
+    pub(super) async fn start_chunk_upload(&mut self, bytes: Bytes) -> Result<(), ClientError> {
+        while self.running.len() >= MAX_CHUNKS_IN_FLIGHT {
+            self.await_one_chunk().await?;
         }
         let permit = loop {
             match self
@@ -148,7 +152,7 @@ impl Upload {
                 .try_acquire_many_owned(bytes.len() as u32)
             {
                 Ok(room) => break room,
-                Err(_) => self.join_one().await?,
+                Err(_) => self.await_one_chunk().await?,
             }
         };
 
@@ -162,7 +166,7 @@ impl Upload {
             let _permit = permit;
             let (commit, claimed) = match claim {
                 true => put.claim_or_send(id, bytes).await?,
-                false => (put.run(id, bytes).await?, false),
+                false => (put.upload_chunk(id, bytes).await?, false),
             };
             Ok(DurableChunk {
                 number,
@@ -174,7 +178,7 @@ impl Upload {
 
         // Collect finished chunks, which may complete a part.
         while let Some(joined) = self.running.try_join_next() {
-            self.record(joined)?;
+            self.record_durable_chunk(joined)?;
         }
         if self.done.len() > MAX_CHUNKS_PER_COMMIT {
             self.commit_full_parts().await?;
@@ -195,7 +199,7 @@ impl Upload {
             bytes = rest;
 
             if let Some(chunk) = chunker.take_full() {
-                self.send(chunk).await?;
+                self.start_chunk_upload(chunk).await?;
             }
         }
         Ok(())
@@ -204,13 +208,13 @@ impl Upload {
     /// Uploads the file's last chunk. If it is small and the only one, it may share a batch with other files.
     pub(super) async fn send_last(&mut self, bytes: Bytes) -> Result<(), ClientError> {
         if !self.ids.is_empty() || bytes.len() > MAX_PIECE_BYTES {
-            return self.send(bytes).await;
+            return self.start_chunk_upload(bytes).await;
         }
 
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
-        let commit = self.chunk_put().run_small(id, bytes).await;
-        self.record(Ok(commit.map(|commit| DurableChunk {
+        let commit = self.chunk_put().upload_small_chunk(id, bytes).await;
+        self.record_durable_chunk(Ok(commit.map(|commit| DurableChunk {
             number: 0,
             commit,
             claimed: false,
@@ -234,19 +238,19 @@ impl Upload {
     /// Waits until no chunk is in flight.
     pub(super) async fn flush(&mut self) -> Result<(), ClientError> {
         while !self.running.is_empty() {
-            self.join_one().await?;
+            self.await_one_chunk().await?;
         }
         Ok(())
     }
 
-    async fn join_one(&mut self) -> Result<(), ClientError> {
+    async fn await_one_chunk(&mut self) -> Result<(), ClientError> {
         match self.running.join_next().await {
-            Some(joined) => self.record(joined),
+            Some(joined) => self.record_durable_chunk(joined),
             None => Ok(()),
         }
     }
 
-    fn record(
+    fn record_durable_chunk(
         &mut self,
         joined: Result<Result<DurableChunk, RpcError>, tokio::task::JoinError>,
     ) -> Result<(), ClientError> {
@@ -279,7 +283,7 @@ impl Upload {
             let ids = self.ids[numbers.clone()].to_vec();
             let mut chunks: Vec<ChunkCommit> =
                 numbers.filter_map(|n| self.done.remove(&n)).collect();
-            chunks.push(self.put_block(Block::Part(ids).encode()).await?);
+            chunks.push(self.put_manifest_block(Block::Part(ids).encode()).await?);
             let part = self.committed_parts;
             self.committed_parts += 1;
 
@@ -315,7 +319,7 @@ impl Upload {
         size: u64,
         chunk_size: u32,
         options: &PutOptions,
-    ) -> Result<PassOutcome, ClientError> {
+    ) -> Result<UploadAttemptOutcome, ClientError> {
         let manifest = Manifest::new(size, chunk_size, self.ids.clone())?;
 
         // All chunk ids are known, so upload the manifest's root block concurrently with the last chunks.
@@ -327,13 +331,13 @@ impl Upload {
             .map(|ids| ChunkId::of(&Block::Part(ids.to_vec()).encode()))
             .collect();
         if let Some(block) = manifest.root_block(parts) {
-            root.spawn_boxed(self.put_block(block).in_current_span());
+            root.spawn_boxed(self.put_manifest_block(block).in_current_span());
         }
 
         self.flush().await?;
         self.commit_full_parts().await?;
         if self.must_resend {
-            return Ok(PassOutcome::NeedChunks);
+            return Ok(UploadAttemptOutcome::NeedChunks);
         }
 
         let mut chunks: Vec<ChunkCommit> = std::mem::take(&mut self.done).into_values().collect();
@@ -366,10 +370,10 @@ impl Upload {
                 .for_each(|(bucket, _)| self.store.buckets.forget(bucket));
         })?;
         let Some((outcome, version)) = outcome else {
-            return Ok(PassOutcome::NeedChunks);
+            return Ok(UploadAttemptOutcome::NeedChunks);
         };
 
-        Ok(PassOutcome::Done(
+        Ok(UploadAttemptOutcome::Done(
             PutSummary {
                 id: manifest.id(),
                 size: self.content_size.unwrap_or(size),
@@ -414,12 +418,12 @@ impl Upload {
 
     /// Stores a manifest block as a chunk, so that the file's chunk list can be recovered if the metadata is
     /// lost.
-    fn put_block(
+    fn put_manifest_block(
         &self,
         block: Vec<u8>,
     ) -> impl Future<Output = Result<ChunkCommit, RpcError>> + use<> {
         let put = self.chunk_put();
-        async move { put.run(ChunkId::of(&block), block.into()).await }
+        async move { put.upload_chunk(ChunkId::of(&block), block.into()).await }
     }
 
     /// Sends a commit. Returns `None` if chunks have to be sent again.
@@ -444,11 +448,11 @@ impl Upload {
             _ => MetadataRequest::Commit { request, commit },
         };
 
-        match self.store.command(request).await {
+        match self.store.send_command(request).await {
             Ok(Response::Committed(outcome)) => Ok(Some((outcome, VersionOutcome::default()))),
             Ok(Response::Version(Some(outcome), version)) => Ok(Some((outcome, version))),
             Ok(Response::NeedChunks(_)) => Ok(None),
-            Ok(_) => Err(unexpected().into()),
+            Ok(_) => Err(unexpected_response().into()),
             // A disk was wiped or a replica set changed after the receipt was issued. A seekable reader can
             // start over.
             Err(error) if self.may_claim && error.code == ErrorCode::TooFewReceipts => Ok(None),

@@ -8,7 +8,7 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::versions::{ObjectLock, Properties, VersionOutcome};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 
-use super::upload::{PassOutcome, Upload};
+use super::upload::{Upload, UploadAttemptOutcome};
 use super::{PutOptions, PutSummary};
 use crate::bucket_cache::BucketStorage;
 use crate::seal::Sealer;
@@ -16,7 +16,7 @@ use crate::store::versions_unsupported;
 use crate::{Client, ClientError};
 
 /// Maximum bytes of chunks in flight. Equals the largest chunk size, so that any chunk fits.
-const WINDOW_BYTES: usize = 16 << 20;
+const MAX_BYTES_IN_FLIGHT: usize = 16 << 20;
 
 /// An upload that the caller feeds. Nothing is visible before [`ObjectWriter::finish`].
 pub struct ObjectWriter {
@@ -43,7 +43,7 @@ impl Client {
             .inner
             .bucket_storage(&options.object.as_ref().ok_or_else(unnamed)?.0)
             .await?;
-        self.writer_at(storage, options)
+        self.writer_for_storage(storage, options)
     }
 
     /// Like [`Client::writer`], but stores the bytes and the attributes as they are, also in a sealed bucket. Without an
@@ -62,13 +62,13 @@ impl Client {
             Some((bucket, _)) => self.inner.bucket_storage(bucket).await?.pool,
             None => {
                 self.inner
-                    .pool(options.pool.as_ref(), options.scheme)
+                    .find_pool(options.pool.as_ref(), options.scheme)
                     .await?
                     .id
             }
         };
 
-        self.checked_writer(pool, options, expected)
+        self.raw_writer_with_id_check(pool, options, expected)
     }
 
     /// Starts rewriting a stored file to one of its pools. Finish with `Purpose::Repair`. A caller
@@ -91,12 +91,12 @@ impl Client {
             object,
             ..PutOptions::default()
         };
-        self.checked_writer(pool, options, Some(file))
+        self.raw_writer_with_id_check(pool, options, Some(file))
     }
 
     /// Creates a writer that never encrypts, and that refuses to commit a file whose id differs
     /// from `expected`.
-    fn checked_writer(
+    fn raw_writer_with_id_check(
         &self,
         pool: PoolId,
         mut options: PutOptions,
@@ -114,10 +114,10 @@ impl Client {
                 .map_or(Ok(()), |check| check(id, size)),
         }));
 
-        self.writer_at(BucketStorage { pool, sealed: None }, options)
+        self.writer_for_storage(BucketStorage { pool, sealed: None }, options)
     }
 
-    fn writer_at(
+    fn writer_for_storage(
         &self,
         storage: BucketStorage,
         options: PutOptions,
@@ -131,12 +131,12 @@ impl Client {
 
         let upload = Upload::new(
             self.inner.clone(),
-            self.new_upload(),
+            self.new_upload_id(),
             storage.pool,
             &options,
             false,
         )
-        .with_window(WINDOW_BYTES);
+        .with_window(MAX_BYTES_IN_FLIGHT);
 
         Ok(ObjectWriter {
             client: self.clone(),
@@ -164,7 +164,9 @@ impl ObjectWriter {
         } else {
             0
         };
-        WINDOW_BYTES - self.upload.free_window_bytes() + self.chunker.memory_after(bytes) + sealing
+        MAX_BYTES_IN_FLIGHT - self.upload.free_window_bytes()
+            + self.chunker.memory_after(bytes)
+            + sealing
     }
 
     /// Waits until the full chunks are stored, which frees their memory.
@@ -216,7 +218,7 @@ impl ObjectWriter {
             for (number, id) in file.chunks().iter().enumerate() {
                 let length = file.chunk_length(number);
                 if length == self.chunk_size || is_last {
-                    self.upload.claim(*id, length as usize).await?;
+                    self.upload.add_existing_chunk(*id, length as usize).await?;
                     self.size += u64::from(length);
                 }
             }
@@ -294,8 +296,8 @@ impl ObjectWriter {
             .finish(self.size, self.chunk_size, &self.options)
             .await?
         {
-            PassOutcome::Done(summary, version) => Ok((summary, version)),
-            PassOutcome::NeedChunks => {
+            UploadAttemptOutcome::Done(summary, version) => Ok((summary, version)),
+            UploadAttemptOutcome::NeedChunks => {
                 let reason = "some chunks of the object were deleted or lost during the upload";
                 Err(RpcError::new(ErrorCode::UploadFenced, reason)
                     .hint("upload the object again")

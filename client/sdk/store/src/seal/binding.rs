@@ -7,7 +7,7 @@ use data_encoding::BASE64_NOPAD;
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError, codec};
 
-use super::keys::{ID_BYTES, SealKey, SealKeys};
+use super::keys::{KEY_ID_BYTES, SealKey, SealKeys};
 
 /// Name of the header that holds the binding. It is not a valid HTTP header name, so no gateway
 /// sends or accepts it.
@@ -79,7 +79,7 @@ impl SealKeys {
             .extract_if(.., |(name, _)| name == BINDING_HEADER)
             .last();
         let bound_by = binding.zip(subject).and_then(|((_, sealed), subject)| {
-            let key = self.find(sealed.get(..ID_BYTES)?).ok()?;
+            let key = self.find_usable_key(sealed.get(..KEY_ID_BYTES)?).ok()?;
             (subject.mac(key, &attributes) == self.open(&sealed).ok()?[..]).then_some(key.id)
         });
 
@@ -106,22 +106,24 @@ impl SealKeys {
         // If the object has a valid binding (a MAC of its name and content), allow only the key
         // that made it. A removed reader still knows earlier keys, and could otherwise use one to
         // forge a binding for newer content.
-        let bound =
-            attributes.and_then(|attributes| self.only(attributes.header(BINDING_HEADER)?).ok());
-        bound.unwrap_or_else(|| self.without_binding())
+        let bound = attributes.and_then(|attributes| {
+            self.restricted_to_key(attributes.header(BINDING_HEADER)?)
+                .ok()
+        });
+        bound.unwrap_or_else(|| self.for_unbound_object())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::keys::{bound_twin, strict_mark};
+    use super::super::keys::{derive_bound_twin_key, derive_strict_keyring_marker};
     use super::*;
 
     const SECRET: [u8; 32] = [1; 32];
 
     #[test]
     fn bound_content_opens_only_under_its_own_name_and_cid() {
-        let keys = SealKeys::new([bound_twin(&SECRET), SECRET]);
+        let keys = SealKeys::new([derive_bound_twin_key(&SECRET), SECRET]);
         let content = keys.seal(b"content").unwrap();
         let own = BindingSubject {
             bucket: &"b".parse().unwrap(),
@@ -184,7 +186,11 @@ mod tests {
                 .is_ok()
         };
 
-        assert!(opens(&[bound_twin(&SECRET), SECRET]));
-        assert!(!opens(&[bound_twin(&SECRET), SECRET, strict_mark(&SECRET)]));
+        assert!(opens(&[derive_bound_twin_key(&SECRET), SECRET]));
+        assert!(!opens(&[
+            derive_bound_twin_key(&SECRET),
+            SECRET,
+            derive_strict_keyring_marker(&SECRET)
+        ]));
     }
 }

@@ -13,18 +13,20 @@ use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use bytes::Bytes;
 use wmall_proto::{ErrorCode, RpcError};
 
-use super::keys::{ID_BYTES, KeyId, SealKey, SealKeys, UNDECRYPTABLE};
+use super::keys::{KEY_ID_BYTES, KeyId, SealKey, SealKeys, UNDECRYPTABLE};
 
 /// Stored size of every segment but the last, in bytes. It divides the usual chunk sizes.
 pub const SEGMENT: usize = 64 << 10;
 /// Bytes that sealing adds to each segment: the key id and the authentication tag.
-const OVERHEAD: usize = ID_BYTES + 16;
+const SEGMENT_OVERHEAD_BYTES: usize = KEY_ID_BYTES + 16;
 /// Bytes of content in a full segment.
-const PAYLOAD: usize = SEGMENT - OVERHEAD;
+const SEGMENT_PAYLOAD_BYTES: usize = SEGMENT - SEGMENT_OVERHEAD_BYTES;
 
 /// Returns the stored size of a sealed file with `content` bytes of plaintext.
 pub fn sealed_size(content: u64) -> u64 {
-    content.saturating_add((content / PAYLOAD as u64 + 1) * OVERHEAD as u64)
+    content.saturating_add(
+        (content / SEGMENT_PAYLOAD_BYTES as u64 + 1) * SEGMENT_OVERHEAD_BYTES as u64,
+    )
 }
 
 /// Returns the size of the content of a sealed file.
@@ -34,12 +36,12 @@ pub fn sealed_size(content: u64) -> u64 {
 /// `Corrupt` if no sealed file has this size.
 pub fn content_size(stored: u64) -> Result<u64, RpcError> {
     let last = (stored % SEGMENT as u64)
-        .checked_sub(OVERHEAD as u64)
-        .ok_or_else(damaged)?;
-    Ok(stored / SEGMENT as u64 * PAYLOAD as u64 + last)
+        .checked_sub(SEGMENT_OVERHEAD_BYTES as u64)
+        .ok_or_else(damaged_content_error)?;
+    Ok(stored / SEGMENT as u64 * SEGMENT_PAYLOAD_BYTES as u64 + last)
 }
 
-fn damaged() -> RpcError {
+fn damaged_content_error() -> RpcError {
     RpcError::new(
         ErrorCode::Corrupt,
         format!("{UNDECRYPTABLE}: it was altered, or was stored without encryption"),
@@ -47,7 +49,7 @@ fn damaged() -> RpcError {
     .hint("`wmall get CID` downloads the stored bytes")
 }
 
-fn nonce(number: u64) -> Nonce {
+fn segment_nonce(number: u64) -> Nonce {
     let mut bytes = [0; 12];
     bytes[..8].copy_from_slice(&number.to_le_bytes());
     Nonce::assume_unique_for_key(bytes)
@@ -114,12 +116,12 @@ impl SealKeys {
 
     /// Starts decrypting a range of a file whose content has `size` bytes.
     pub fn opener(&self, size: u64, range: Range<u64>) -> Opener {
-        let first = range.start / PAYLOAD as u64;
+        let first = range.start / SEGMENT_PAYLOAD_BYTES as u64;
         let stored = sealed_size(size);
 
         // Reading to the end includes the last segment even if it is empty, so that the size is authenticated.
         let end = if range.end < size {
-            range.end.div_ceil(PAYLOAD as u64) * SEGMENT as u64
+            range.end.div_ceil(SEGMENT_PAYLOAD_BYTES as u64) * SEGMENT as u64
         } else {
             stored
         };
@@ -153,13 +155,13 @@ impl Sealer {
     pub fn seek(&mut self, stored: u64) -> u64 {
         self.number = stored / SEGMENT as u64;
         self.sealed_len = self.buffer.len();
-        self.number * PAYLOAD as u64
+        self.number * SEGMENT_PAYLOAD_BYTES as u64
     }
 
     /// Returns how many bytes of content have been added.
     pub(crate) fn content_size(&self) -> u64 {
-        self.number * PAYLOAD as u64
-            + (self.buffer.len() - self.sealed_len).saturating_sub(ID_BYTES) as u64
+        self.number * SEGMENT_PAYLOAD_BYTES as u64
+            + (self.buffer.len() - self.sealed_len).saturating_sub(KEY_ID_BYTES) as u64
     }
 
     /// Adds content, and returns the segments that it completes.
@@ -174,7 +176,7 @@ impl Sealer {
                 self.buffer.extend_from_slice(&self.id);
             }
 
-            let room = ID_BYTES + PAYLOAD - (self.buffer.len() - self.sealed_len);
+            let room = KEY_ID_BYTES + SEGMENT_PAYLOAD_BYTES - (self.buffer.len() - self.sealed_len);
             let Some((head, rest)) = content.split_at_checked(room) else {
                 break;
             };
@@ -198,10 +200,12 @@ impl Sealer {
     }
 
     fn seal_segment(&mut self) -> Result<(), RpcError> {
-        let content = &mut self.buffer[self.sealed_len + ID_BYTES..];
-        let tag = self
-            .cipher
-            .seal_in_place_separate_tag(nonce(self.number), Aad::empty(), content);
+        let content = &mut self.buffer[self.sealed_len + KEY_ID_BYTES..];
+        let tag = self.cipher.seal_in_place_separate_tag(
+            segment_nonce(self.number),
+            Aad::empty(),
+            content,
+        );
         self.buffer
             .extend_from_slice(tag.map_err(RpcError::internal)?.as_ref());
 
@@ -228,7 +232,7 @@ impl<R: Read> Read for SealingReader<R> {
                 return Ok(0);
             };
 
-            self.input.resize(PAYLOAD, 0);
+            self.input.resize(SEGMENT_PAYLOAD_BYTES, 0);
             let sealed = match content.read(&mut self.input)? {
                 0 => {
                     self.content = None;
@@ -292,12 +296,14 @@ impl Opener {
 
     /// Decrypts the next segment, and appends the part that lies in the range.
     fn open_segment(&mut self, segment: &[u8], content: &mut Vec<u8>) -> Result<(), RpcError> {
-        let (id, sealed) = segment.split_at_checked(ID_BYTES).ok_or_else(damaged)?;
+        let (id, sealed) = segment
+            .split_at_checked(KEY_ID_BYTES)
+            .ok_or_else(damaged_content_error)?;
         let known = match self.cipher.take().filter(|(known, _)| known == id) {
             Some(known) => known,
             None => self
                 .keys
-                .find(id)
+                .find_usable_key(id)
                 .and_then(|SealKey { id, secret, .. }| Ok((*id, cipher(secret)?)))?,
         };
 
@@ -305,14 +311,17 @@ impl Opener {
         let start = content.len();
         content.extend_from_slice(sealed);
         let opened = self.cipher.insert(known).1.open_in_place(
-            nonce(number),
+            segment_nonce(number),
             Aad::empty(),
             &mut content[start..],
         );
-        let length = opened.map_err(|_| damaged())?.len() as u64;
+        let length = opened.map_err(|_| damaged_content_error())?.len() as u64;
 
         let within = |offset: u64| {
-            start + offset.saturating_sub(number * PAYLOAD as u64).min(length) as usize
+            start
+                + offset
+                    .saturating_sub(number * SEGMENT_PAYLOAD_BYTES as u64)
+                    .min(length) as usize
         };
         content.truncate(within(self.range.end));
         content.drain(start..within(self.range.start));
@@ -332,7 +341,14 @@ mod tests {
     #[test]
     fn every_range_opens_however_the_bytes_arrive() {
         let keys = SealKeys::new([[1; 32]]);
-        for size in [0, 1, PAYLOAD - 1, PAYLOAD, PAYLOAD + 1, 3 * PAYLOAD] {
+        for size in [
+            0,
+            1,
+            SEGMENT_PAYLOAD_BYTES - 1,
+            SEGMENT_PAYLOAD_BYTES,
+            SEGMENT_PAYLOAD_BYTES + 1,
+            3 * SEGMENT_PAYLOAD_BYTES,
+        ] {
             let content = content(size);
             let mut streamed = Vec::new();
             let stored = keys.seal(&content).unwrap();
@@ -346,7 +362,15 @@ mod tests {
                 (stored.len() as u64, Ok(size as u64))
             );
 
-            let edges = [0, 1, PAYLOAD - 1, PAYLOAD, PAYLOAD + 1, 2 * PAYLOAD, size];
+            let edges = [
+                0,
+                1,
+                SEGMENT_PAYLOAD_BYTES - 1,
+                SEGMENT_PAYLOAD_BYTES,
+                SEGMENT_PAYLOAD_BYTES + 1,
+                2 * SEGMENT_PAYLOAD_BYTES,
+                size,
+            ];
             let ranges = edges.iter().flat_map(|start| edges.map(|end| *start..end));
             for (range, piece) in ranges
                 .filter(|range| !range.is_empty() && range.end <= size)
@@ -367,7 +391,7 @@ mod tests {
     #[test]
     fn altered_moved_and_cut_segments_are_rejected() {
         let keys = SealKeys::new([[1; 32]]);
-        let stored = keys.seal(&content(2 * PAYLOAD + 5)).unwrap();
+        let stored = keys.seal(&content(2 * SEGMENT_PAYLOAD_BYTES + 5)).unwrap();
         let swapped = [
             &stored[SEGMENT..2 * SEGMENT],
             &stored[..SEGMENT],
@@ -380,7 +404,7 @@ mod tests {
             0,
             SEGMENT,
             2 * SEGMENT,
-            SEGMENT + OVERHEAD,
+            SEGMENT + SEGMENT_OVERHEAD_BYTES,
             stored.len() - 1,
         ]
         .map(|end| stored[..end].to_vec());

@@ -10,13 +10,13 @@ use wmall_proto::RpcError;
 
 use super::reader::{ReaderId, ReaderKey, decrypt};
 
-type Unwrapped = Option<Result<format::FileKey, DecryptError>>;
+type UnwrapStanzaResult = Option<Result<format::FileKey, DecryptError>>;
 
 /// An age identity that unwraps each stanza by calling a closure.
 struct ClosureIdentity<F>(F);
 
-impl<F: Fn(&Stanza) -> Unwrapped> Identity for ClosureIdentity<F> {
-    fn unwrap_stanza(&self, stanza: &Stanza) -> Unwrapped {
+impl<F: Fn(&Stanza) -> UnwrapStanzaResult> Identity for ClosureIdentity<F> {
+    fn unwrap_stanza(&self, stanza: &Stanza) -> UnwrapStanzaResult {
         (self.0)(stanza)
     }
 }
@@ -57,14 +57,14 @@ impl FileKey {
     pub fn encrypt(readers: &[ReaderId], content: &[u8]) -> Result<(Vec<u8>, Self), RpcError> {
         let capture = FileKeyCapture::default();
         Ok((
-            ReaderId::encrypt_with(readers, Some(&capture), content)?,
+            ReaderId::encrypt_with_extra_recipient(readers, Some(&capture), content)?,
             Self(capture.0.get()),
         ))
     }
 
     /// Returns the key of a file that is encrypted to `reader`.
     pub fn of(file: &[u8], reader: &ReaderKey) -> Option<Self> {
-        let identity = reader.identity()?;
+        let identity = reader.age_identity()?;
         let found = Cell::new(None);
         each_stanza(file, |stanza| {
             if let Some(Ok(key)) = identity.unwrap_stanza(stanza) {

@@ -5,7 +5,7 @@ use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePublicKey};
 
 const KEY_BYTES: usize = 32;
 /// Bytes that encryption adds: the encapsulated key and a tag.
-pub(crate) const OVERHEAD: usize = KEY_BYTES + 16;
+pub(crate) const OVERHEAD_BYTES: usize = KEY_BYTES + 16;
 
 /// Encrypts `message` to the public `key`. Returns `None` if the key is invalid. Decryption
 /// requires the same `info`.

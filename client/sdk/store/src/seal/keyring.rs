@@ -8,7 +8,7 @@ use wmall_rbft::{Checker, PublicKey, Signature, Signer, Zip215};
 
 use super::reader::{ReaderId, ReaderKey};
 
-const MAGIC: &[u8] = b"wmall keyring 1\n";
+const KEYRING_MAGIC: &[u8] = b"wmall keyring 1\n";
 
 /// A keyring whose signature has been verified. The caller decides whether to trust its signer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -48,12 +48,13 @@ impl Keyring {
         };
 
         let signature = signer.signer().sign(&keyring.signing_digest());
-        Ok([MAGIC, &encode(&(keyring, signature))].concat())
+        Ok([KEYRING_MAGIC, &encode(&(keyring, signature))].concat())
     }
 
     /// Returns `None` unless `bytes` are a keyring of this bucket with a valid signature.
     pub fn read(bytes: &[u8], bucket: &str) -> Option<Self> {
-        let (keyring, signature): (Self, Signature) = decode(bytes.strip_prefix(MAGIC)?).ok()?;
+        let (keyring, signature): (Self, Signature) =
+            decode(bytes.strip_prefix(KEYRING_MAGIC)?).ok()?;
         (keyring.bucket == bucket
             && Zip215.check(&keyring.signer, &keyring.signing_digest(), &signature))
         .then_some(keyring)

@@ -13,20 +13,20 @@ use wmall_proto::{ErrorCode, RpcError};
 
 /// Prefix of the reason in every decryption error.
 pub(crate) const UNDECRYPTABLE: Mark = Mark::UNDECRYPTABLE;
-pub(crate) const ID_BYTES: usize = 8;
+pub(crate) const KEY_ID_BYTES: usize = 8;
 
-pub(super) type KeyId = [u8; ID_BYTES];
+pub(super) type KeyId = [u8; KEY_ID_BYTES];
 
 /// Derives a second key from `secret`, called its bound twin. Content sealed with the twin is
 /// accepted only with a binding, the MAC that ties it to its object name.
-pub(crate) fn bound_twin(secret: &[u8; 32]) -> [u8; 32] {
+pub(crate) fn derive_bound_twin_key(secret: &[u8; 32]) -> [u8; 32] {
     blake3::derive_key("wmall 2026 bound key v1", secret)
 }
 
 /// Derives the value that marks a keyring as strict when it directly follows `secret` in the list
 /// of secrets. With a strict keyring, readers reject every object that is not bound to its name,
 /// whichever key sealed it.
-pub(crate) fn strict_mark(secret: &[u8; 32]) -> [u8; 32] {
+pub(crate) fn derive_strict_keyring_marker(secret: &[u8; 32]) -> [u8; 32] {
     blake3::derive_key("wmall 2026 strict keyring v1", secret)
 }
 
@@ -51,7 +51,7 @@ impl SealKeys {
         let secrets = Vec::from_iter(secrets);
         let is_strict = secrets
             .windows(2)
-            .any(|pair| pair[1] == strict_mark(&pair[0]));
+            .any(|pair| pair[1] == derive_strict_keyring_marker(&pair[0]));
 
         let mut keys = Vec::from_iter(secrets.iter().map(|secret| {
             let hash = blake3::derive_key("wmall 2026 seal key id v1", secret);
@@ -62,9 +62,11 @@ impl SealKeys {
             }
         }));
 
-        // A keyring lists each derived key (see `bound_twin`) before the secret that it comes from.
+        // A keyring lists each derived key (see `derive_bound_twin_key`) before the secret that it comes from.
         // Swap each such pair, so that the newest derived key comes last and encrypts new content.
-        for at in (1..secrets.len()).filter(|at| secrets[at - 1] == bound_twin(&secrets[*at])) {
+        for at in
+            (1..secrets.len()).filter(|at| secrets[at - 1] == derive_bound_twin_key(&secrets[*at]))
+        {
             keys.swap(at - 1, at);
             keys[at].needs_binding = true;
         }
@@ -81,7 +83,7 @@ impl SealKeys {
     }
 
     /// Returns the ids of the keys, the current one last. Each stored segment starts with the id of its key.
-    pub fn ids(&self) -> Vec<[u8; ID_BYTES]> {
+    pub fn ids(&self) -> Vec<[u8; KEY_ID_BYTES]> {
         self.keys.iter().map(|key| key.id).collect()
     }
 
@@ -96,7 +98,7 @@ impl SealKeys {
         self.keys.iter().all(|key| key.needs_binding)
     }
 
-    pub(super) fn without_binding(self) -> Self {
+    pub(super) fn for_unbound_object(self) -> Self {
         Self {
             lacks_binding: true,
             ..self
@@ -109,7 +111,7 @@ impl SealKeys {
             .ok_or_else(|| RpcError::internal("there is no key to seal with"))
     }
 
-    pub(super) fn find(&self, id: &[u8]) -> Result<&SealKey, RpcError> {
+    pub(super) fn find_usable_key(&self, id: &[u8]) -> Result<&SealKey, RpcError> {
         let key = self.keys.iter().find(|key| key.id == id).ok_or_else(|| {
             RpcError::new(ErrorCode::Denied, format!("{UNDECRYPTABLE} with any key that this client has"))
                 .hint("check the keyring with `wmall seal show`; `wmall get CID` downloads the stored bytes")
@@ -126,9 +128,9 @@ impl SealKeys {
     }
 
     /// Returns only the key with this id.
-    pub(crate) fn only(&self, id: &[u8]) -> Result<Self, RpcError> {
+    pub(crate) fn restricted_to_key(&self, id: &[u8]) -> Result<Self, RpcError> {
         Ok(Self {
-            keys: [*self.find(id)?].into(),
+            keys: [*self.find_usable_key(id)?].into(),
             lacks_binding: self.lacks_binding,
         })
     }

@@ -13,5 +13,7 @@ pub use self::content::{Opener, SEGMENT, Sealer, content_size, sealed_size};
 pub use self::file_key::FileKey;
 pub use self::keyring::Keyring;
 pub use self::keys::SealKeys;
-pub(crate) use self::keys::{ID_BYTES, UNDECRYPTABLE, bound_twin, strict_mark};
+pub(crate) use self::keys::{
+    KEY_ID_BYTES, UNDECRYPTABLE, derive_bound_twin_key, derive_strict_keyring_marker,
+};
 pub use self::reader::{ReaderId, ReaderKey};

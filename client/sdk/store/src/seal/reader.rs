@@ -23,7 +23,7 @@ use super::hpke;
 const PUBLIC_KEY_PREFIX: Hrp = Hrp::parse_unchecked("age");
 const SECRET_KEY_PREFIX: Hrp = Hrp::parse_unchecked("age-secret-key-");
 
-fn decode(text: &str, prefix: Hrp) -> Option<[u8; 32]> {
+fn decode_bech32_key(text: &str, prefix: Hrp) -> Option<[u8; 32]> {
     bech32::decode(text.trim())
         .ok()
         .filter(|(found, _)| *found == prefix)?
@@ -63,10 +63,10 @@ impl ReaderId {
     ///
     /// `Internal` if there is no reader, or a reader is invalid.
     pub fn encrypt(readers: &[Self], content: &[u8]) -> Result<Vec<u8>, RpcError> {
-        Self::encrypt_with(readers, None, content)
+        Self::encrypt_with_extra_recipient(readers, None, content)
     }
 
-    pub(super) fn encrypt_with(
+    pub(super) fn encrypt_with_extra_recipient(
         readers: &[Self],
         extra: Option<&dyn age::Recipient>,
         content: &[u8],
@@ -104,7 +104,7 @@ impl FromStr for ReaderId {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        decode(text, PUBLIC_KEY_PREFIX)
+        decode_bech32_key(text, PUBLIC_KEY_PREFIX)
             .and_then(Self::new)
             .ok_or("not a reader's public key; `wmall seal key` prints one, as age1…")
     }
@@ -144,12 +144,12 @@ impl ReaderKey {
             .split(['\n', '\r'])
             .map(str::trim);
         match Vec::from_iter(lines.filter(|line| !line.is_empty() && !line.starts_with('#')))[..] {
-            [line] => decode(line, SECRET_KEY_PREFIX).map(Self),
+            [line] => decode_bech32_key(line, SECRET_KEY_PREFIX).map(Self),
             _ => None,
         }
     }
 
-    pub(super) fn identity(&self) -> Option<Identity> {
+    pub(super) fn age_identity(&self) -> Option<Identity> {
         bech32::encode_upper::<Bech32>(SECRET_KEY_PREFIX, &self.0)
             .ok()?
             .parse()
@@ -159,7 +159,7 @@ impl ReaderKey {
     /// Returns the text of an age identity file.
     pub fn to_text(&self) -> String {
         let secret = self
-            .identity()
+            .age_identity()
             .map(|identity| identity.to_string().expose_secret().to_owned());
         format!(
             "# public key: {}\n{}\n",
@@ -184,7 +184,7 @@ impl ReaderKey {
 
     /// Decrypts an age file. Returns `None` if it is for other readers, or is damaged.
     pub fn decrypt(&self, file: &[u8]) -> Option<Vec<u8>> {
-        decrypt(&self.identity()?, file)
+        decrypt(&self.age_identity()?, file)
     }
 }
 

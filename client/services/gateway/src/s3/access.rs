@@ -4,21 +4,21 @@ use s3s::{S3ErrorCode, S3Request, S3Result, dto, s3_error};
 use wmall_proto::sharing::{Document, Permission, PublicBlock, Setting};
 
 use super::policy;
-use super::reply::{Reply, check_bucket, configure, reply};
+use super::reply::{Reply, apply_bucket_setting, check_bucket, reply};
 use super::write::{self, is_public_acl};
-use crate::context::{Call, bucket_name, version_ref};
+use crate::context::{RequestContext, bucket_name, version_ref};
 use crate::error::{IntoS3, not_configured, replace_code};
 
 const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 
 pub(super) async fn put_bucket_policy(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutBucketPolicyInput>,
 ) -> Reply<dto::PutBucketPolicyOutput> {
     let input = request.input;
     let rights = policy::parse(&input.bucket, &input.policy)
         .map_err(|why| s3_error!(MalformedPolicy, "{why}"))?;
-    configure(
+    apply_bucket_setting(
         call,
         &input.bucket,
         Setting::Policy(rights, Some(input.policy)),
@@ -27,7 +27,7 @@ pub(super) async fn put_bucket_policy(
 }
 
 pub(super) async fn get_bucket_policy(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketPolicyInput>,
 ) -> Reply<dto::GetBucketPolicyOutput> {
     let bucket = bucket_name(&request.input.bucket)?;
@@ -47,10 +47,10 @@ pub(super) async fn get_bucket_policy(
 }
 
 pub(super) async fn delete_bucket_policy(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeleteBucketPolicyInput>,
 ) -> Reply<dto::DeleteBucketPolicyOutput> {
-    configure(
+    apply_bucket_setting(
         call,
         &request.input.bucket,
         Setting::Policy(Vec::new(), None),
@@ -59,7 +59,7 @@ pub(super) async fn delete_bucket_policy(
 }
 
 pub(super) async fn get_bucket_policy_status(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketPolicyStatusInput>,
 ) -> Reply<dto::GetBucketPolicyStatusOutput> {
     let rights = call
@@ -78,7 +78,7 @@ pub(super) async fn get_bucket_policy_status(
 }
 
 pub(super) async fn put_public_access_block(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutPublicAccessBlockInput>,
 ) -> Reply<dto::PutPublicAccessBlockOutput> {
     let wanted = request.input.public_access_block_configuration;
@@ -88,7 +88,7 @@ pub(super) async fn put_public_access_block(
         rejects_rights: wanted.block_public_policy == Some(true),
         ignores_rights: wanted.restrict_public_buckets == Some(true),
     };
-    configure(
+    apply_bucket_setting(
         call,
         &request.input.bucket,
         Setting::PublicBlock(Some(block)),
@@ -97,7 +97,7 @@ pub(super) async fn put_public_access_block(
 }
 
 pub(super) async fn get_public_access_block(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetPublicAccessBlockInput>,
 ) -> Reply<dto::GetPublicAccessBlockOutput> {
     let block = call
@@ -120,13 +120,13 @@ pub(super) async fn get_public_access_block(
 }
 
 pub(super) async fn delete_public_access_block(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeletePublicAccessBlockInput>,
 ) -> Reply<dto::DeletePublicAccessBlockOutput> {
-    configure(call, &request.input.bucket, Setting::PublicBlock(None)).await
+    apply_bucket_setting(call, &request.input.bucket, Setting::PublicBlock(None)).await
 }
 
-fn grants(call: &Call, is_public: bool) -> Vec<dto::Grant> {
+fn acl_grants(call: &RequestContext, is_public: bool) -> Vec<dto::Grant> {
     let grant = |kind, permission, dto::Owner { display_name, id }, uri| dto::Grant {
         grantee: Some(dto::Grantee {
             display_name,
@@ -157,7 +157,7 @@ fn grants(call: &Call, is_public: bool) -> Vec<dto::Grant> {
 
 /// Returns the canned ACL that a request specifies, either by name or as the equivalent grants.
 fn canned_acl<'a>(
-    call: &Call,
+    call: &RequestContext,
     name: Option<&'a str>,
     policy: Option<dto::AccessControlPolicy>,
 ) -> S3Result<&'a str> {
@@ -175,8 +175,8 @@ fn canned_acl<'a>(
         policy.map(|policy| normalize(policy.grants.unwrap_or_default())),
     ) {
         (Some(name), None) => Ok(name),
-        (None, Some(given)) if given == normalize(grants(call, false)) => Ok("private"),
-        (None, Some(given)) if given == normalize(grants(call, true)) => Ok("public-read"),
+        (None, Some(given)) if given == normalize(acl_grants(call, false)) => Ok("private"),
+        (None, Some(given)) if given == normalize(acl_grants(call, true)) => Ok("public-read"),
         (None, Some(_)) => Err(s3_error!(
             NotImplemented,
             "only the grants of private and public-read are supported; use a bucket policy"
@@ -189,11 +189,11 @@ fn canned_acl<'a>(
 }
 
 pub(super) async fn get_bucket_acl(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketAclInput>,
 ) -> Reply<dto::GetBucketAclOutput> {
     reply(dto::GetBucketAclOutput {
-        grants: Some(grants(
+        grants: Some(acl_grants(
             call,
             check_bucket(call, &request.input.bucket).await?,
         )),
@@ -202,7 +202,7 @@ pub(super) async fn get_bucket_acl(
 }
 
 pub(super) async fn put_bucket_acl(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutBucketAclInput>,
 ) -> Reply<dto::PutBucketAclOutput> {
     let input = request.input;
@@ -220,7 +220,7 @@ pub(super) async fn put_bucket_acl(
 }
 
 pub(super) async fn get_object_acl(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetObjectAclInput>,
 ) -> Reply<dto::GetObjectAclOutput> {
     let version = version_ref(
@@ -228,7 +228,7 @@ pub(super) async fn get_object_acl(
         &request.input.key,
         request.input.version_id.as_deref(),
     )?;
-    call.version(&version, false).await?;
+    call.look_up_version(&version, false).await?;
 
     let is_public = call
         .gateway
@@ -239,19 +239,19 @@ pub(super) async fn get_object_acl(
         .s3()?;
 
     reply(dto::GetObjectAclOutput {
-        grants: Some(grants(call, is_public)),
+        grants: Some(acl_grants(call, is_public)),
         owner: call.owner(),
         request_charged: None,
     })
 }
 
 pub(super) async fn put_object_acl(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutObjectAclInput>,
 ) -> Reply<dto::PutObjectAclOutput> {
     let input = request.input;
     let version = version_ref(&input.bucket, &input.key, input.version_id.as_deref())?;
-    call.version(&version, false).await?;
+    call.look_up_version(&version, false).await?;
 
     let acl = canned_acl(
         call,
@@ -259,11 +259,11 @@ pub(super) async fn put_object_acl(
         input.access_control_policy,
     )?;
     let place = (version.bucket, version.name);
-    write::admit(call, &place, None).await?;
+    write::check_write_access(call, &place, None).await?;
 
     // s3cmd sets the ACL after copying an object, and fails on any error except 501. A denied ACL
     // is therefore reported as `NotImplemented`.
-    let checked = write::admit(call, &place, Some(acl)).await;
+    let checked = write::check_write_access(call, &place, Some(acl)).await;
     checked.map_err(|error| {
         replace_code(
             error,

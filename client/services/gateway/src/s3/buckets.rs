@@ -6,14 +6,14 @@ use wmall_proto::sharing::Setting;
 use wmall_proto::versions::Versioning;
 use wmall_proto::{BucketName, ErrorCode};
 
-use crate::attributes::time;
-use crate::context::{Call, bucket_name};
+use crate::attributes::system_time_from_ms;
+use crate::context::{RequestContext, bucket_name};
 use crate::error::IntoS3;
 
 const DEFAULT_REGION: &str = "us-east-1";
 
 pub(super) async fn create_bucket(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::CreateBucketInput>,
 ) -> S3Result<S3Response<dto::CreateBucketOutput>> {
     let input = request.input;
@@ -78,7 +78,7 @@ pub(super) async fn create_bucket(
 }
 
 async fn configure_new_bucket(
-    call: &Call,
+    call: &RequestContext,
     name: &BucketName,
     is_public: bool,
     is_locking: bool,
@@ -99,7 +99,7 @@ async fn configure_new_bucket(
 }
 
 pub(super) async fn delete_bucket(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeleteBucketInput>,
 ) -> S3Result<S3Response<dto::DeleteBucketOutput>> {
     call.client()
@@ -110,7 +110,7 @@ pub(super) async fn delete_bucket(
 }
 
 pub(super) async fn head_bucket(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::HeadBucketInput>,
 ) -> S3Result<S3Response<dto::HeadBucketOutput>> {
     call.client()
@@ -121,7 +121,7 @@ pub(super) async fn head_bucket(
 }
 
 pub(super) async fn get_bucket_location(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketLocationInput>,
 ) -> S3Result<S3Response<dto::GetBucketLocationOutput>> {
     call.client()
@@ -135,7 +135,7 @@ pub(super) async fn get_bucket_location(
 }
 
 /// Returns the buckets on which the caller has a scope, sorted by name.
-async fn visible_buckets(call: &Call) -> S3Result<Vec<Bucket>> {
+async fn visible_buckets(call: &RequestContext) -> S3Result<Vec<Bucket>> {
     let session = call
         .session
         .get()
@@ -162,7 +162,7 @@ async fn visible_buckets(call: &Call) -> S3Result<Vec<Bucket>> {
 }
 
 pub(super) async fn list_buckets(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::ListBucketsInput>,
 ) -> S3Result<S3Response<dto::ListBucketsOutput>> {
     let dto::ListBucketsInput {
@@ -184,7 +184,7 @@ pub(super) async fn list_buckets(
 
     let entry = |bucket: Bucket| dto::Bucket {
         name: Some(bucket.name.to_string()),
-        creation_date: Some(time(bucket.created_ms).into()),
+        creation_date: Some(system_time_from_ms(bucket.created_ms).into()),
         bucket_region: None,
     };
     Ok(S3Response::new(dto::ListBucketsOutput {

@@ -12,11 +12,13 @@ use wmall_proto::attributes::{Attributes, Multipart, Part, Purpose};
 use wmall_proto::ids::{parse_hex, to_hex};
 use wmall_proto::versions::{VersionOutcome, VersionRef};
 
-use super::multipart::{CHECKSUM_TYPE_HEADER, Upload, algorithm_of, with_checksum};
+use super::multipart::{
+    CHECKSUM_TYPE_HEADER, MultipartUploadRef, checksum_algorithm_of, with_checksum,
+};
 use super::write;
 use crate::conditions::header;
 use crate::content::SourceFile;
-use crate::context::Call;
+use crate::context::RequestContext;
 use crate::digests::{self, CHECKSUM_PREFIX};
 use crate::error::IntoS3;
 use crate::{attributes, properties};
@@ -25,12 +27,12 @@ use crate::{attributes, properties};
 const MIN_PART_BYTES: u64 = 5 << 20;
 const MAX_OBJECT_BYTES: u64 = 5 << 40;
 /// Number of part manifests that are fetched concurrently.
-const CONCURRENT_MANIFESTS: usize = 16;
+const MAX_CONCURRENT_MANIFEST_FETCHES: usize = 16;
 
 /// Returns the upload's attributes and the parts that the request lists.
 async fn chosen_parts(
-    call: &Call,
-    upload: &Upload,
+    call: &RequestContext,
+    upload: &MultipartUploadRef,
     listed: &[dto::CompletedPart],
 ) -> S3Result<(Attributes, Vec<Part>)> {
     let mut all = BTreeMap::new();
@@ -97,17 +99,18 @@ async fn chosen_parts(
 }
 
 /// Commits the object from its parts.
-async fn assemble(
-    call: &Call,
-    upload: &Upload,
+async fn commit_object_from_parts(
+    call: &RequestContext,
+    upload: &MultipartUploadRef,
     listed: &[dto::CompletedPart],
     etag: &str,
     headers: &http::HeaderMap,
 ) -> S3Result<(FileId, VersionOutcome, Attributes)> {
     let (mut stored, parts) = chosen_parts(call, upload, listed).await?;
 
-    let algorithm = algorithm_of(&stored)?;
-    let full = attributes::get(&stored, CHECKSUM_TYPE_HEADER).as_deref() == Some("FULL_OBJECT");
+    let algorithm = checksum_algorithm_of(&stored)?;
+    let full =
+        attributes::stored_header(&stored, CHECKSUM_TYPE_HEADER).as_deref() == Some("FULL_OBJECT");
     let part_sum = |part: &Part| {
         Some((
             BASE64
@@ -117,8 +120,12 @@ async fn assemble(
         ))
     };
     let sums = algorithm.and_then(|_| parts.iter().map(part_sum).collect::<Option<Vec<_>>>());
-    let sum =
-        algorithm.and_then(|name| Some((name, digests::combine(name, full, sums.as_ref()?)?)));
+    let sum = algorithm.and_then(|name| {
+        Some((
+            name,
+            digests::combine_part_checksums(name, full, sums.as_ref()?)?,
+        ))
+    });
 
     for name in digests::ALGORITHMS {
         // A composite checksum may be given without the number of parts.
@@ -172,10 +179,10 @@ async fn assemble(
     }
 
     // Reserve memory for the chunk ids of the parts and of the object.
-    call.reserve(size >> 16).await?;
-    let options = write::options(
+    call.reserve_memory(size >> 16).await?;
+    let options = write::put_options(
         &upload.to,
-        write::condition(call, &upload.to, headers).await?,
+        write::commit_condition(call, &upload.to, headers).await?,
     );
     let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
     // A part is in the bucket's pool, even if its file was first stored in another.
@@ -204,7 +211,7 @@ async fn assemble(
 
     let fetches: Vec<_> = parts.into_iter().map(fetch).collect();
     let files: Vec<_> = stream::iter(fetches)
-        .buffered(CONCURRENT_MANIFESTS)
+        .buffered(MAX_CONCURRENT_MANIFEST_FETCHES)
         .try_collect()
         .await?;
 
@@ -221,12 +228,12 @@ async fn assemble(
 }
 
 pub(super) async fn complete_multipart_upload(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::CompleteMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::CompleteMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
-    let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
-    write::admit(call, &upload.to, header(&headers, "x-amz-acl")).await?;
+    let upload = MultipartUploadRef::parse(&input.bucket, &input.key, &input.upload_id)?;
+    write::check_write_access(call, &upload.to, header(&headers, "x-amz-acl")).await?;
 
     let listed = input
         .multipart_upload
@@ -244,43 +251,44 @@ pub(super) async fn complete_multipart_upload(
         listed.len()
     );
 
-    let (file, version, stored) = match assemble(call, &upload, &listed, &etag, &headers).await {
-        // The upload may be gone because this is a retry of a completion that succeeded. Report
-        // success if the current object has the expected ETag.
-        Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
-            let Ok((object, info)) = call
-                .version(&VersionRef::latest(&upload.to.0, &upload.to.1), false)
-                .await
-            else {
-                return Err(error);
-            };
-            let version = VersionOutcome {
-                id: info.id,
-                is_marker: false,
-                expiry: info.expiry,
-            };
-            (
-                object.record.file,
-                version,
-                object
-                    .attributes
-                    .filter(|stored| stored.etag == etag)
-                    .ok_or(error)?,
-            )
-        }
-        result => result?,
-    };
+    let (file, version, stored) =
+        match commit_object_from_parts(call, &upload, &listed, &etag, &headers).await {
+            // The upload may be gone because this is a retry of a completion that succeeded. Report
+            // success if the current object has the expected ETag.
+            Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
+                let Ok((object, info)) = call
+                    .look_up_version(&VersionRef::latest(&upload.to.0, &upload.to.1), false)
+                    .await
+                else {
+                    return Err(error);
+                };
+                let version = VersionOutcome {
+                    id: info.id,
+                    is_marker: false,
+                    expiry: info.expiry,
+                };
+                (
+                    object.record.file,
+                    version,
+                    object
+                        .attributes
+                        .filter(|stored| stored.etag == etag)
+                        .ok_or(error)?,
+                )
+            }
+            result => result?,
+        };
 
     let output = dto::CompleteMultipartUploadOutput {
-        location: Some(call.location(&headers, &input.bucket, &input.key)),
+        location: Some(call.object_url(&headers, &input.bucket, &input.key)),
         bucket: Some(input.bucket),
         key: Some(input.key),
         e_tag: Some(ETag::Strong(etag)),
-        checksum_type: attributes::get(&stored, CHECKSUM_TYPE_HEADER).map(Into::into),
+        checksum_type: attributes::stored_header(&stored, CHECKSUM_TYPE_HEADER).map(Into::into),
         ..Default::default()
     };
     Ok(S3Response::with_headers(
         with_checksum!(attributes::checksum(&stored), output),
-        write::headers(file, &version, &stored),
+        write::response_headers(file, &version, &stored),
     ))
 }

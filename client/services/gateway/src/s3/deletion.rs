@@ -11,7 +11,7 @@ use super::reply::{Reply, check_bucket, reply};
 use super::write::{self, bypasses_governance};
 use crate::attributes::etag_of;
 use crate::conditions::{HttpValidators, header};
-use crate::context::{Call, parse_bucket_and_key, version_ref};
+use crate::context::{RequestContext, parse_bucket_and_key, version_ref};
 use crate::error::IntoS3;
 use crate::properties::millis;
 
@@ -22,8 +22,8 @@ const CONCURRENT_DELETIONS: usize = 128;
 
 /// Evaluates the S3 conditions of a deletion, and returns a condition that the store checks
 /// atomically.
-async fn condition(
-    call: &Call,
+async fn deletion_condition(
+    call: &RequestContext,
     version: &VersionRef,
     target: &dto::ObjectIdentifier,
 ) -> S3Result<Condition> {
@@ -63,7 +63,7 @@ async fn condition(
 
 /// Deletes an object or a version. Succeeds if it does not exist.
 async fn delete(
-    call: &Call,
+    call: &RequestContext,
     bucket: &str,
     target: &dto::ObjectIdentifier,
     required: Condition,
@@ -71,7 +71,7 @@ async fn delete(
 ) -> S3Result<VersionOutcome> {
     let version = version_ref(bucket, &target.key, target.version_id.as_deref())?;
     let deleting = async {
-        let own = condition(call, &version, target).await?;
+        let own = deletion_condition(call, &version, target).await?;
         let condition = if required == Condition::None {
             own
         } else {
@@ -105,13 +105,13 @@ async fn delete(
 }
 
 pub(super) async fn delete_object(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeleteObjectInput>,
 ) -> Reply<dto::DeleteObjectOutput> {
     let S3Request { input, headers, .. } = request;
     let required = match headers.contains_key("if-none-match") {
         true => {
-            write::condition(
+            write::commit_condition(
                 call,
                 &parse_bucket_and_key(&input.bucket, &input.key)?,
                 &headers,
@@ -144,7 +144,7 @@ pub(super) async fn delete_object(
 }
 
 pub(super) async fn delete_objects(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeleteObjectsInput>,
 ) -> Reply<dto::DeleteObjectsOutput> {
     let dto::DeleteObjectsInput {

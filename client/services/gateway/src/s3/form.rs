@@ -18,7 +18,7 @@ use super::intake::{BodyWriter, MAX_PUT_BYTES};
 use super::write;
 use crate::attributes::{self, CONTENT_HEADERS, append_header};
 use crate::conditions::header;
-use crate::context::{Call, parse_bucket_and_key};
+use crate::context::{RequestContext, parse_bucket_and_key};
 use crate::digests::Digests;
 use crate::error::IntoS3;
 use crate::presign::encode_component;
@@ -78,7 +78,7 @@ impl FormFields {
 
     /// Verifies the policy's V2 or V4 signature, and signs the request in with the signer's access
     /// key.
-    async fn sign_in(&self, call: &Call) -> S3Result {
+    async fn authenticate_caller(&self, call: &RequestContext) -> S3Result {
         let policy = self.get("policy").ok_or_else(|| {
             s3_error!(AccessDenied, "a form needs a signed policy before its file")
         })?;
@@ -122,7 +122,7 @@ impl FormFields {
         }
 
         let _ = call.session.set(session);
-        call.sign_in(None).await
+        call.identify_and_admit_caller(None).await
     }
 
     /// Checks the fields against the policy, and returns the range of file sizes that the policy
@@ -181,7 +181,7 @@ impl FormFields {
     }
 
     /// Returns the headers of the equivalent `PutObject`.
-    fn headers(&self) -> S3Result<HeaderMap> {
+    fn to_put_object_headers(&self) -> S3Result<HeaderMap> {
         let mut headers = HeaderMap::new();
         for (name, value) in self
             .0
@@ -204,7 +204,8 @@ impl FormFields {
         }
 
         crate::guard::check_features(&headers)?;
-        accepted::check("PutObject", &http::Uri::default(), &headers).map(|()| headers)
+        accepted::check_parameters_and_headers("PutObject", &http::Uri::default(), &headers)
+            .map(|()| headers)
     }
 
     fn respond(
@@ -292,7 +293,11 @@ async fn read_fields<'r>(
     }
 }
 
-pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Response<Body>> {
+pub(crate) async fn upload(
+    call: &RequestContext,
+    head: &Parts,
+    body: Body,
+) -> S3Result<Response<Body>> {
     let (bucket, key) = call
         .gateway
         .hosts
@@ -327,7 +332,10 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
             .await?;
         let _lease = caller
             .memory
-            .take(MAX_FIELD_BYTES + READ_AHEAD_BYTES, crate::memory::WAIT)
+            .take(
+                MAX_FIELD_BYTES + READ_AHEAD_BYTES,
+                crate::memory::NEW_REQUEST_TIMEOUT,
+            )
             .await?;
         let reading = tokio::time::timeout(FIELDS_TIMEOUT, read_fields(&mut form));
         reading
@@ -347,19 +355,20 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
         ("bucket".into(), bucket.clone()),
     ]);
 
-    fields.sign_in(call).await?;
-    call.check_understood("PostObject", &head.uri, &head.headers)
+    fields.authenticate_caller(call).await?;
+    call.check_unambiguous("PostObject", &head.uri, &head.headers)
         .await?;
     let sizes = fields.check_policy()?;
 
-    let headers = fields.headers()?;
+    let headers = fields.to_put_object_headers()?;
     let mut stored = attributes::from_request(&headers)?;
     let mut properties = write::admit_object(call, &to, &headers).await?;
     if let Some(tagging) = fields.get("tagging") {
-        properties.tags = properties::tags(xml::read::<dto::Tagging>(tagging)?.tag_set, MAX_TAGS)?;
+        properties.tags =
+            properties::parse_tags(xml::read::<dto::Tagging>(tagging)?.tag_set, MAX_TAGS)?;
     }
 
-    let options = write::options(&to, Default::default());
+    let options = write::put_options(&to, Default::default());
     let length = header(&head.headers, "content-length").and_then(|length| length.parse().ok());
     let mut intake = BodyWriter::new(
         call,
@@ -396,8 +405,8 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
         .s3()?;
 
     fields.respond(
-        &call.location(&head.headers, &bucket, &key),
+        &call.object_url(&head.headers, &bucket, &key),
         &format!("\"{}\"", stored.etag),
-        write::headers(summary.id, &version, &stored),
+        write::response_headers(summary.id, &version, &stored),
     )
 }

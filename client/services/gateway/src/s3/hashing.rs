@@ -11,12 +11,12 @@ use crate::digests::Digests;
 use crate::memory::{Lease, MemoryShare};
 
 /// Bytes that one job hashes.
-const JOB_BYTES: usize = 512 << 10;
+const BYTES_PER_HASH_JOB: usize = 512 << 10;
 /// Each part counts as at least this many bytes, because a small part may keep a much larger
 /// receive buffer in memory.
-const MIN_PART_BYTES: usize = 16 << 10;
+const MIN_BYTES_COUNTED_PER_BUFFER: usize = 16 << 10;
 /// Memory for the receive buffers of the running job and of the next job.
-const LEASE_BYTES: u64 = 8 * JOB_BYTES as u64;
+const LEASE_BYTES: u64 = 8 * BYTES_PER_HASH_JOB as u64;
 
 pub(super) struct BodyHasher {
     /// `None` while the running job owns the digests.
@@ -49,16 +49,16 @@ impl BodyHasher {
 
     pub(super) async fn update(&mut self, part: &Bytes, memory: &Arc<MemoryShare>) -> S3Result {
         self.received += part.len();
-        self.waiting_bytes += part.len().max(MIN_PART_BYTES);
+        self.waiting_bytes += part.len().max(MIN_BYTES_COUNTED_PER_BUFFER);
         self.waiting.push(part.clone());
-        if self.lease.is_none() && self.received > JOB_BYTES {
+        if self.lease.is_none() && self.received > BYTES_PER_HASH_JOB {
             self.lease = memory.try_take_spare(LEASE_BYTES);
         }
 
         if self.lease.is_none() {
             self.release_memory().await?;
-        } else if self.waiting_bytes >= JOB_BYTES {
-            let (digests, parts) = self.take_work().await?;
+        } else if self.waiting_bytes >= BYTES_PER_HASH_JOB {
+            let (digests, parts) = self.take_digests_and_unhashed_parts().await?;
             let job = wmall_tasks::blocking(move || hash(digests, &parts));
             self.job = Some(job.map(Result::ok).boxed());
         }
@@ -66,7 +66,7 @@ impl BodyHasher {
     }
 
     /// Waits for the running job, and takes the digests and the parts that are not hashed yet.
-    async fn take_work(&mut self) -> S3Result<(Digests, Vec<Bytes>)> {
+    async fn take_digests_and_unhashed_parts(&mut self) -> S3Result<(Digests, Vec<Bytes>)> {
         let digests = match self.job.take() {
             Some(job) => job.await,
             None => self.digests.take(),
@@ -86,7 +86,7 @@ impl BodyHasher {
     }
 
     pub(super) async fn finish(&mut self) -> S3Result<Digests> {
-        let (digests, parts) = self.take_work().await?;
+        let (digests, parts) = self.take_digests_and_unhashed_parts().await?;
         self.lease = None;
         Ok(hash(digests, &parts))
     }

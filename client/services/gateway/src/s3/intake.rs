@@ -18,15 +18,15 @@ use super::hashing::BodyHasher;
 use crate::aws_chunked::is_chunked;
 use crate::callers::Caller;
 use crate::conditions::header;
-use crate::context::Call;
+use crate::context::RequestContext;
 use crate::digests::Digests;
 use crate::error::{IntoS3, sha256_mismatch};
-use crate::memory::{Lease, RESUME_WAIT};
+use crate::memory::{Lease, RUNNING_TRANSFER_TIMEOUT};
 
 /// Maximum size of one `PutObject` or part, in bytes.
 pub(super) const MAX_PUT_BYTES: u64 = 5 << 30;
 /// Memory with which any upload can finish: a chunk in flight, the next one, and the buffers of encryption.
-const ASSURED_BYTES: u64 = 2 * DEFAULT_CHUNK_SIZE as u64 + (512 << 10);
+const MEMORY_TO_FINISH_UPLOAD: u64 = 2 * DEFAULT_CHUNK_SIZE as u64 + (512 << 10);
 
 pub(super) struct BodyWriter<'a> {
     pub(super) writer: ObjectWriter,
@@ -44,16 +44,16 @@ pub(super) struct BodyWriter<'a> {
 impl<'a> BodyWriter<'a> {
     /// Starts an upload of at most `length` bytes.
     pub(super) async fn new(
-        call: &'a Call,
+        call: &'a RequestContext,
         options: PutOptions,
         digests: Digests,
         length: u64,
     ) -> S3Result<Self> {
         let caller = call.caller()?;
         let writer = call.client().writer(options).await.s3()?;
-        let enough =
-            ASSURED_BYTES.min(writer.memory_after(length.min(ASSURED_BYTES) as usize) as u64);
-        let lease = caller.memory.take(0, RESUME_WAIT).await?;
+        let enough = MEMORY_TO_FINISH_UPLOAD
+            .min(writer.memory_after(length.min(MEMORY_TO_FINISH_UPLOAD) as usize) as u64);
+        let lease = caller.memory.take(0, RUNNING_TRANSFER_TIMEOUT).await?;
 
         Ok(Self {
             writer,
@@ -81,7 +81,7 @@ impl<'a> BodyWriter<'a> {
                 self.lease = self
                     .caller
                     .memory
-                    .take(self.assured_bytes, RESUME_WAIT)
+                    .take(self.assured_bytes, RUNNING_TRANSFER_TIMEOUT)
                     .await?;
                 self.is_assured = true;
             }
@@ -107,8 +107,8 @@ impl<'a> BodyWriter<'a> {
 
 /// Writes a request body to the store and verifies its digests. The caller must then commit the
 /// returned writer.
-pub(super) async fn receive<'a>(
-    call: &'a Call,
+pub(super) async fn receive_body<'a>(
+    call: &'a RequestContext,
     options: PutOptions,
     headers: &HeaderMap,
     body: Option<StreamingBlob>,

@@ -8,20 +8,20 @@ use wmall_proto::lifecycle::{
 use wmall_proto::sharing::{Document, Setting};
 use wmall_proto::versions::{KEPT_MS, MAX_TAGS};
 
-use super::reply::{Reply, configure, reply};
-use crate::attributes::time;
-use crate::context::{Call, bucket_name};
+use super::reply::{Reply, apply_bucket_setting, reply};
+use crate::attributes::system_time_from_ms;
+use crate::context::{RequestContext, bucket_name};
 use crate::error::{IntoS3, not_configured, replace_code};
 use crate::properties::{self, DAY_MS, pool_of, storage_class};
 use crate::xml;
 
 /// The only supported value of `x-amz-transition-default-minimum-object-size`. With it, a
 /// transition rule without a size filter skips objects below 128 KiB.
-const DEFAULT_MINIMUM: &str = "all_storage_classes_128K";
-/// The `larger_than` value that enforces `DEFAULT_MINIMUM`.
-const BELOW_MINIMUM: u64 = (128 << 10) - 1;
+const TRANSITION_MINIMUM_128K: &str = "all_storage_classes_128K";
+/// The `larger_than` value that enforces `TRANSITION_MINIMUM_128K`.
+const LARGEST_SIZE_NOT_TRANSITIONED: u64 = (128 << 10) - 1;
 
-fn moves_any_size(rule: &LifecycleRule) -> bool {
+fn is_transition_without_size_filter(rule: &LifecycleRule) -> bool {
     rule.destination().is_some()
         && rule
             .filter
@@ -30,8 +30,11 @@ fn moves_any_size(rule: &LifecycleRule) -> bool {
             .is_none()
 }
 
-fn default_minimum(rules: &[LifecycleRule]) -> Option<dto::TransitionDefaultMinimumObjectSize> {
-    (!rules.iter().any(moves_any_size)).then(|| DEFAULT_MINIMUM.to_string().into())
+fn transition_minimum_size(
+    rules: &[LifecycleRule],
+) -> Option<dto::TransitionDefaultMinimumObjectSize> {
+    (!rules.iter().any(is_transition_without_size_filter))
+        .then(|| TRANSITION_MINIMUM_128K.to_string().into())
 }
 
 fn non_negative(number: impl Into<i64>) -> S3Result<u64> {
@@ -71,7 +74,7 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
     let all = filter.and.unwrap_or(single);
     let filter = RuleFilter {
         is_disabled: rule.status.as_str() == "Disabled",
-        tags: properties::tags(all.tags.unwrap_or_default(), MAX_TAGS)?,
+        tags: properties::parse_tags(all.tags.unwrap_or_default(), MAX_TAGS)?,
         larger_than: all.object_size_greater_than.map(non_negative).transpose()?,
         smaller_than: all.object_size_less_than.map(non_negative).transpose()?,
         has_bare_prefix: rule.prefix.is_some(),
@@ -253,7 +256,10 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
     };
 
     for one in actions {
-        let date = one.filter.from_ms.map(|ms| time(ms.min(KEPT_MS)).into());
+        let date = one
+            .filter
+            .from_ms
+            .map(|ms| system_time_from_ms(ms.min(KEPT_MS)).into());
         let days = date.is_none().then(|| {
             one.objects
                 .older_than_ms
@@ -315,7 +321,10 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
 
 /// Returns the rule from `written`, the client's own document, if it still matches `actions`.
 /// Otherwise renders the rule from `actions`.
-fn show_rule(actions: &[LifecycleRule], written: &[dto::LifecycleRule]) -> dto::LifecycleRule {
+fn original_or_rendered_rule(
+    actions: &[LifecycleRule],
+    written: &[dto::LifecycleRule],
+) -> dto::LifecycleRule {
     let id = &actions[0].id;
     let is_current = |rule: &&dto::LifecycleRule| {
         rule.id.as_ref() == Some(id)
@@ -362,7 +371,7 @@ fn keep_stored_if_unchanged(
 }
 
 pub(super) async fn put_bucket_lifecycle_configuration(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutBucketLifecycleConfigurationInput>,
 ) -> Reply<dto::PutBucketLifecycleConfigurationOutput> {
     let input = request.input;
@@ -393,19 +402,22 @@ pub(super) async fn put_bucket_lifecycle_configuration(
     }
 
     if let Some(minimum) = input.transition_default_minimum_object_size {
-        for rule in rules.iter_mut().filter(|rule| moves_any_size(rule)) {
-            if minimum.as_str() != DEFAULT_MINIMUM {
+        for rule in rules
+            .iter_mut()
+            .filter(|rule| is_transition_without_size_filter(rule))
+        {
+            if minimum.as_str() != TRANSITION_MINIMUM_128K {
                 return Err(s3_error!(
                     NotImplemented,
-                    "the only default minimum size is {DEFAULT_MINIMUM}"
+                    "the only default minimum size is {TRANSITION_MINIMUM_128K}"
                 ));
             }
-            rule.filter.larger_than = Some(BELOW_MINIMUM);
+            rule.filter.larger_than = Some(LARGEST_SIZE_NOT_TRANSITIONED);
         }
     }
 
-    let transition_default_minimum_object_size = default_minimum(&rules);
-    let stored = configure::<()>(call, &input.bucket, Setting::Lifecycle(rules)).await;
+    let transition_default_minimum_object_size = transition_minimum_size(&rules);
+    let stored = apply_bucket_setting::<()>(call, &input.bucket, Setting::Lifecycle(rules)).await;
     // A missing bucket has its own error code, so `NoSuchKey` here means that a rule's storage
     // class names no pool.
     stored.map_err(|error| {
@@ -419,14 +431,14 @@ pub(super) async fn put_bucket_lifecycle_configuration(
     // Also store the client's XML, so that it can be returned as written. This fails below feature
     // level 8, which is harmless: equivalent XML is then generated from the rules.
     let text = Setting::LifecycleText(Some(xml::write(|out| written.serialize(out))?));
-    let _ = configure::<()>(call, &input.bucket, text).await;
+    let _ = apply_bucket_setting::<()>(call, &input.bucket, text).await;
     reply(dto::PutBucketLifecycleConfigurationOutput {
         transition_default_minimum_object_size,
     })
 }
 
 pub(super) async fn get_bucket_lifecycle_configuration(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketLifecycleConfigurationInput>,
 ) -> Reply<dto::GetBucketLifecycleConfigurationOutput> {
     let mut rules = call
@@ -438,13 +450,13 @@ pub(super) async fn get_bucket_lifecycle_configuration(
         return Err(not_configured("NoSuchLifecycleConfiguration"));
     }
 
-    let minimum = default_minimum(&rules);
+    let minimum = transition_minimum_size(&rules);
     for rule in rules.iter_mut().filter(|rule| {
         minimum.is_some() && rule.destination().is_some() && rule.filter.smaller_than.is_none()
     }) {
         rule.filter
             .larger_than
-            .take_if(|size| *size == BELOW_MINIMUM);
+            .take_if(|size| *size == LARGEST_SIZE_NOT_TRANSITIONED);
     }
 
     let text = call
@@ -459,7 +471,7 @@ pub(super) async fn get_bucket_lifecycle_configuration(
         rules: Some(
             rules
                 .chunk_by(|a, b| a.id == b.id)
-                .map(|actions| show_rule(actions, &written))
+                .map(|actions| original_or_rendered_rule(actions, &written))
                 .collect(),
         ),
         transition_default_minimum_object_size: minimum,
@@ -467,8 +479,8 @@ pub(super) async fn get_bucket_lifecycle_configuration(
 }
 
 pub(super) async fn delete_bucket_lifecycle(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeleteBucketLifecycleInput>,
 ) -> Reply<dto::DeleteBucketLifecycleOutput> {
-    configure(call, &request.input.bucket, Setting::Lifecycle(Vec::new())).await
+    apply_bucket_setting(call, &request.input.bucket, Setting::Lifecycle(Vec::new())).await
 }

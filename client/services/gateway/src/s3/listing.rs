@@ -8,8 +8,8 @@ use wmall_proto::file::common_prefix;
 use wmall_proto::versions::{VersionEntry, VersionId, VersionKind, VersionListing};
 use wmall_proto::{ObjectName, UploadId};
 
-use crate::attributes::{etag, time};
-use crate::context::{Call, bucket_name};
+use crate::attributes::{etag_or_default, system_time_from_ms};
+use crate::context::{RequestContext, bucket_name};
 use crate::error::IntoS3;
 use crate::presign::encode_path;
 use crate::properties::storage_class;
@@ -40,7 +40,7 @@ struct ListingPage {
     next_version: Option<String>,
 }
 
-fn objects(versions: Vec<dto::ObjectVersion>) -> Vec<dto::Object> {
+fn versions_to_objects(versions: Vec<dto::ObjectVersion>) -> Vec<dto::Object> {
     let object = |dto::ObjectVersion {
                       key,
                       e_tag,
@@ -62,7 +62,7 @@ fn objects(versions: Vec<dto::ObjectVersion>) -> Vec<dto::Object> {
 }
 
 /// Truncates a marker to a valid object name, because clients may send any text.
-fn cursor(marker: &str) -> Option<ObjectName> {
+fn marker_to_object_name(marker: &str) -> Option<ObjectName> {
     ObjectName::new(
         marker[..marker.floor_char_boundary(1024)]
             .split(char::is_control)
@@ -109,12 +109,17 @@ impl ListingParams {
         (!self.delimiter.is_empty()).then(|| self.encode_name(&self.delimiter))
     }
 
-    async fn page(&self, call: &Call, bucket: &str, marker: &str) -> S3Result<ListingPage> {
+    async fn page(
+        &self,
+        call: &RequestContext,
+        bucket: &str,
+        marker: &str,
+    ) -> S3Result<ListingPage> {
         let listing = VersionListing {
             bucket: bucket_name(bucket)?,
             prefix: self.prefix.clone(),
             delimiter: self.delimiter.clone(),
-            after: cursor(marker),
+            after: marker_to_object_name(marker),
             after_version: self.after_version,
             with_history: self.with_history,
             limit: self.limit as u32,
@@ -149,7 +154,7 @@ impl ListingParams {
                     let marker = dto::DeleteMarkerEntry {
                         is_latest,
                         key,
-                        last_modified: Some(time(modified_ms).into()),
+                        last_modified: Some(system_time_from_ms(modified_ms).into()),
                         owner,
                         version_id,
                     };
@@ -166,8 +171,8 @@ impl ListingParams {
                         version_id,
                         is_latest,
                         owner,
-                        e_tag: Some(ETag::Strong(etag(stored, record.file))),
-                        last_modified: Some(time(record.modified_ms).into()),
+                        e_tag: Some(ETag::Strong(etag_or_default(stored, record.file))),
+                        last_modified: Some(system_time_from_ms(record.modified_ms).into()),
                         size: Some(record.size as i64),
                         storage_class: Some(storage_class(moved_to.as_ref()).into()),
                         ..Default::default()
@@ -186,7 +191,7 @@ impl ListingParams {
 }
 
 pub(super) async fn list_objects(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::ListObjectsInput>,
 ) -> S3Result<S3Response<dto::ListObjectsOutput>> {
     let input = request.input;
@@ -211,7 +216,7 @@ pub(super) async fn list_objects(
         marker: Some(listing.encode_name(&marker)),
         max_keys: Some(listing.limit),
         is_truncated: Some(page.next.is_some()),
-        contents: Some(objects(page.versions)),
+        contents: Some(versions_to_objects(page.versions)),
         common_prefixes: Some(page.prefixes),
         delimiter: listing.encoded_delimiter(),
         next_marker: page.next.map(|name| listing.encode_name(&name)),
@@ -221,7 +226,7 @@ pub(super) async fn list_objects(
 }
 
 pub(super) async fn list_objects_v2(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::ListObjectsV2Input>,
 ) -> S3Result<S3Response<dto::ListObjectsV2Output>> {
     let input = request.input;
@@ -255,7 +260,7 @@ pub(super) async fn list_objects_v2(
         continuation_token: input.continuation_token,
         is_truncated: Some(page.next.is_some()),
         next_continuation_token: page.next.as_deref().map(encode_path),
-        contents: Some(objects(page.versions)),
+        contents: Some(versions_to_objects(page.versions)),
         common_prefixes: Some(page.prefixes),
         delimiter: listing.encoded_delimiter(),
         encoding_type: input.encoding_type,
@@ -265,7 +270,7 @@ pub(super) async fn list_objects_v2(
 }
 
 pub(super) async fn list_object_versions(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::ListObjectVersionsInput>,
 ) -> S3Result<S3Response<dto::ListObjectVersionsOutput>> {
     let input = request.input;
@@ -311,7 +316,7 @@ pub(super) async fn list_object_versions(
 }
 
 pub(super) async fn list_multipart_uploads(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::ListMultipartUploadsInput>,
 ) -> S3Result<S3Response<dto::ListMultipartUploadsOutput>> {
     let input = request.input;
@@ -330,7 +335,7 @@ pub(super) async fn list_multipart_uploads(
     let after = input
         .key_marker
         .as_deref()
-        .and_then(cursor)
+        .and_then(marker_to_object_name)
         .map(|name| Multipart { name, id });
 
     let (mut found, more) = call
@@ -353,7 +358,7 @@ pub(super) async fn list_multipart_uploads(
             None => uploads.push(dto::MultipartUpload {
                 key: Some(listing.encode_name(name.as_str())),
                 upload_id: Some(id.to_string()),
-                initiated: Some(time(id.started_ms()).into()),
+                initiated: Some(system_time_from_ms(id.started_ms()).into()),
                 ..Default::default()
             }),
         }

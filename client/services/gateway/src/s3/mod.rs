@@ -24,11 +24,11 @@ use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3, S3Request, S3Response, S3Result, dto, s3_error};
 
 use crate::conditions::header;
-use crate::context::{Call, Gateway};
+use crate::context::{Gateway, RequestContext};
 
 pub(crate) const MAX_XML_BYTES: u64 = 2 << 20;
 /// Memory for one page of a listing, in bytes.
-pub(crate) const LISTING_BYTES: u64 = 2 << 20;
+pub(crate) const LISTING_PAGE_MEMORY_BYTES: u64 = 2 << 20;
 
 /// Looks up the secret of an access key for `s3s`.
 pub(crate) struct SecretLookup(pub(crate) Arc<Gateway>);
@@ -142,9 +142,10 @@ operations! {
 impl S3Access for Operations {
     /// Runs after the signature is verified, and before an XML body is read.
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result {
-        let call = Call::of(context.extensions_mut())?;
+        let call = RequestContext::from_extensions(context.extensions_mut())?;
         let operation = context.s3_op().name();
-        call.sign_in(context.credentials()).await?;
+        call.identify_and_admit_caller(context.credentials())
+            .await?;
 
         let bucket = context.s3_path().get_bucket_name().unwrap_or_default();
         if call.session.get().is_none()
@@ -172,11 +173,11 @@ impl S3Access for Operations {
             ));
         }
 
-        call.check_understood(operation, context.uri(), context.headers())
+        call.check_unambiguous(operation, context.uri(), context.headers())
             .await?;
 
         if operation.starts_with("List") {
-            call.reserve(LISTING_BYTES).await?;
+            call.reserve_memory(LISTING_PAGE_MEMORY_BYTES).await?;
         } else if matches!(
             operation,
             "CreateBucket" | "DeleteObjects" | "CompleteMultipartUpload"
@@ -192,7 +193,8 @@ impl S3Access for Operations {
                     "an XML body is limited to {MAX_XML_BYTES} bytes, without aws-chunked"
                 ));
             }
-            call.reserve(4 * length.unwrap_or(MAX_XML_BYTES)).await?;
+            call.reserve_memory(4 * length.unwrap_or(MAX_XML_BYTES))
+                .await?;
         }
 
         Ok(())

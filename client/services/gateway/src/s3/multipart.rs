@@ -10,10 +10,10 @@ use wmall_proto::rpc::Condition;
 
 use super::intake::{self, MAX_PUT_BYTES};
 use super::write::{self, ObjectLocation};
-use crate::attributes::{self, time, write_response_headers};
+use crate::attributes::{self, system_time_from_ms, write_response_headers};
 use crate::conditions::{header, parse_range};
-use crate::content::Budget;
-use crate::context::{Call, parse_bucket_and_key};
+use crate::content::MemorySource;
+use crate::context::{RequestContext, parse_bucket_and_key};
 use crate::digests::{self, Digests};
 use crate::error::IntoS3;
 use crate::properties;
@@ -40,13 +40,13 @@ macro_rules! with_checksum {
 
 pub(super) use with_checksum;
 
-pub(super) struct Upload {
+pub(super) struct MultipartUploadRef {
     pub(super) to: ObjectLocation,
     pub(super) id: UploadId,
 }
 
-impl Upload {
-    pub(super) fn of(bucket: &str, key: &str, id: &str) -> S3Result<Self> {
+impl MultipartUploadRef {
+    pub(super) fn parse(bucket: &str, key: &str, id: &str) -> S3Result<Self> {
         Ok(Self {
             to: parse_bucket_and_key(bucket, key)?,
             id: id
@@ -58,7 +58,7 @@ impl Upload {
     /// Returns the upload's attributes, one page of its parts, and whether more parts follow.
     pub(super) async fn parts(
         &self,
-        call: &Call,
+        call: &RequestContext,
         after: u32,
         limit: u32,
     ) -> S3Result<(Attributes, Vec<Part>, bool)> {
@@ -80,7 +80,7 @@ impl Upload {
     /// commit the part, and the upload's checksum algorithm.
     async fn admit_part(
         &self,
-        call: &Call,
+        call: &RequestContext,
         number: i32,
     ) -> S3Result<(Purpose, Option<&'static str>)> {
         let number = u32::try_from(number)
@@ -93,23 +93,23 @@ impl Upload {
             )
         })?;
 
-        write::admit(call, &self.to, None).await?;
+        write::check_write_access(call, &self.to, None).await?;
         Ok((
             Purpose::Part(self.id, number),
-            algorithm_of(&self.parts(call, MAX_PART_NUMBER, 1).await?.0)?,
+            checksum_algorithm_of(&self.parts(call, MAX_PART_NUMBER, 1).await?.0)?,
         ))
     }
 }
 
-pub(super) fn algorithm_of(upload: &Attributes) -> S3Result<Option<&'static str>> {
-    attributes::get(upload, CHECKSUM_ALGORITHM_HEADER)
+pub(super) fn checksum_algorithm_of(upload: &Attributes) -> S3Result<Option<&'static str>> {
+    attributes::stored_header(upload, CHECKSUM_ALGORITHM_HEADER)
         .as_deref()
-        .map(digests::algorithm)
+        .map(digests::parse_algorithm)
         .transpose()
 }
 
 pub(super) async fn create_multipart_upload(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::CreateMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::CreateMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
@@ -130,7 +130,7 @@ pub(super) async fn create_multipart_upload(
         ..Default::default()
     };
     if let Some(algorithm) = header(&headers, CHECKSUM_ALGORITHM_HEADER)
-        .map(digests::algorithm)
+        .map(digests::parse_algorithm)
         .transpose()?
     {
         let kind = header(&headers, CHECKSUM_TYPE_HEADER).unwrap_or(if algorithm == "crc64nvme" {
@@ -164,7 +164,7 @@ pub(super) async fn create_multipart_upload(
 }
 
 pub(super) async fn upload_part(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::UploadPartInput>,
 ) -> S3Result<S3Response<dto::UploadPartOutput>> {
     let S3Request {
@@ -173,12 +173,12 @@ pub(super) async fn upload_part(
         trailing_headers,
         ..
     } = request;
-    let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
+    let upload = MultipartUploadRef::parse(&input.bucket, &input.key, &input.upload_id)?;
     let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
 
-    let options = write::options(&upload.to, Condition::None);
+    let options = write::put_options(&upload.to, Condition::None);
     let mut stored = Attributes::default();
-    let received = intake::receive(
+    let received = intake::receive_body(
         call,
         options,
         &headers,
@@ -206,13 +206,13 @@ pub(super) async fn upload_part(
 }
 
 pub(super) async fn upload_part_copy(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::UploadPartCopyInput>,
 ) -> S3Result<S3Response<dto::UploadPartCopyOutput>> {
     let S3Request { input, headers, .. } = request;
-    let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
+    let upload = MultipartUploadRef::parse(&input.bucket, &input.key, &input.upload_id)?;
     let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
-    let (_, source) = write::source(call, &input.copy_source, &headers).await?;
+    let (_, source) = write::look_up_copy_source(call, &input.copy_source, &headers).await?;
 
     let size = source.record.size;
     let range = match input.copy_source_range.as_deref().map(parse_range) {
@@ -236,12 +236,12 @@ pub(super) async fn upload_part_copy(
     let no_headers = http::HeaderMap::new();
     let mut writer = call
         .client()
-        .writer(write::options(&upload.to, Condition::None))
+        .writer(write::put_options(&upload.to, Condition::None))
         .await
         .s3()?;
     let mut digests = Digests::new(&no_headers, algorithm)?;
 
-    let mut parts = call.stream(source.source(), range, Budget::Reserved)?;
+    let mut parts = call.stream(source.source(), range, MemorySource::Reserved)?;
     while let Some(bytes) = parts.next().await.transpose()? {
         digests.update(&bytes);
         writer.write(&bytes).await.s3()?;
@@ -257,7 +257,7 @@ pub(super) async fn upload_part_copy(
 
     let result = dto::CopyPartResult {
         e_tag: Some(ETag::Strong(to_hex(&md5))),
-        last_modified: Some(time(wmall_runtime::clock::now_ms()).into()),
+        last_modified: Some(system_time_from_ms(wmall_runtime::clock::now_ms()).into()),
         ..Default::default()
     };
     Ok(S3Response::new(dto::UploadPartCopyOutput {
@@ -268,13 +268,13 @@ pub(super) async fn upload_part_copy(
 }
 
 pub(super) async fn abort_multipart_upload(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::AbortMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::AbortMultipartUploadOutput>> {
-    let Upload {
+    let MultipartUploadRef {
         to: (bucket, name),
         id,
-    } = Upload::of(
+    } = MultipartUploadRef::parse(
         &request.input.bucket,
         &request.input.key,
         &request.input.upload_id,
@@ -287,13 +287,13 @@ pub(super) async fn abort_multipart_upload(
 }
 
 pub(super) async fn list_parts(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::ListPartsInput>,
 ) -> S3Result<S3Response<dto::ListPartsOutput>> {
     let input = request.input;
     let after = input.part_number_marker.unwrap_or(0).max(0);
     let limit = input.max_parts.unwrap_or(1000).clamp(1, 1000);
-    let (_, parts, more) = Upload::of(&input.bucket, &input.key, &input.upload_id)?
+    let (_, parts, more) = MultipartUploadRef::parse(&input.bucket, &input.key, &input.upload_id)?
         .parts(call, after as u32, limit as u32)
         .await?;
 
@@ -302,7 +302,7 @@ pub(super) async fn list_parts(
             part_number: Some(part.number as i32),
             size: Some(part.size as i64),
             e_tag: Some(ETag::Strong(part.attributes.etag.clone())),
-            last_modified: Some(time(part.modified_ms).into()),
+            last_modified: Some(system_time_from_ms(part.modified_ms).into()),
             ..Default::default()
         };
         with_checksum!(attributes::checksum(&part.attributes), entry)

@@ -8,12 +8,12 @@ use wmall_proto::versions::VersionRef;
 
 use super::reply::Reply;
 use super::{intake, write};
-use crate::attributes::{self, etag_of, time};
-use crate::context::{Call, parse_bucket_and_key};
+use crate::attributes::{self, etag_of, system_time_from_ms};
+use crate::context::{RequestContext, parse_bucket_and_key};
 use crate::error::IntoS3;
 
 pub(super) async fn put_object(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutObjectInput>,
 ) -> Reply<dto::PutObjectOutput> {
     let S3Request {
@@ -25,9 +25,9 @@ pub(super) async fn put_object(
     let to = parse_bucket_and_key(&input.bucket, &input.key)?;
     let mut stored = attributes::from_request(&headers)?;
     let properties = write::admit_object(call, &to, &headers).await?;
-    let options = write::options(&to, write::condition(call, &to, &headers).await?);
+    let options = write::put_options(&to, write::commit_condition(call, &to, &headers).await?);
 
-    let received = intake::receive(
+    let received = intake::receive_body(
         call,
         options,
         &headers,
@@ -44,7 +44,7 @@ pub(super) async fn put_object(
         .await
         .s3()?;
 
-    let headers = write::headers(written.0.id, &written.1, &stored);
+    let headers = write::response_headers(written.0.id, &written.1, &stored);
     Ok(S3Response::with_headers(
         dto::PutObjectOutput {
             e_tag: Some(ETag::Strong(stored.etag)),
@@ -55,13 +55,13 @@ pub(super) async fn put_object(
 }
 
 pub(super) async fn copy_object(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::CopyObjectInput>,
 ) -> Reply<dto::CopyObjectOutput> {
     let S3Request { input, headers, .. } = request;
     let to = parse_bucket_and_key(&input.bucket, &input.key)?;
     let mut properties = write::admit_object(call, &to, &headers).await?;
-    let (from, source) = write::source(call, &input.copy_source, &headers).await?;
+    let (from, source) = write::look_up_copy_source(call, &input.copy_source, &headers).await?;
 
     let file = source.source();
     let etag = etag_of(source.attributes.as_ref(), source.record.file);
@@ -104,7 +104,7 @@ pub(super) async fn copy_object(
     // Keep the chunk size, so that the copy has the same CID.
     let options = PutOptions {
         chunk_size: Some(source.manifest.chunk_size()),
-        ..write::options(&to, write::condition(call, &to, &headers).await?)
+        ..write::put_options(&to, write::commit_condition(call, &to, &headers).await?)
     };
     let stored = Attributes {
         etag: etag.clone(),
@@ -115,7 +115,7 @@ pub(super) async fn copy_object(
 
     let result = dto::CopyObjectResult {
         e_tag: Some(ETag::Strong(etag)),
-        last_modified: Some(time(wmall_runtime::clock::now_ms()).into()),
+        last_modified: Some(system_time_from_ms(wmall_runtime::clock::now_ms()).into()),
         ..Default::default()
     };
     let output = dto::CopyObjectOutput {
@@ -125,6 +125,6 @@ pub(super) async fn copy_object(
     };
     Ok(S3Response::with_headers(
         output,
-        write::headers(file, &version, &Attributes::default()),
+        write::response_headers(file, &version, &Attributes::default()),
     ))
 }

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use wmall_proto::NodeName;
 use wmall_proto::sharing::{MAX_RIGHTS, Permission, Right};
 
-const MAX_BYTES: usize = 20 << 10;
-const ARN: &str = "arn:aws:s3:::";
+const MAX_POLICY_BYTES: usize = 20 << 10;
+const S3_ARN_PREFIX: &str = "arn:aws:s3:::";
 
 /// Returns the main S3 action of a permission, followed by the other actions that the permission
 /// includes.
-fn actions(permission: Permission) -> &'static [&'static str] {
+fn s3_actions_of(permission: Permission) -> &'static [&'static str] {
     match permission {
         Permission::Read => &[
             "GetObject",
@@ -151,7 +151,7 @@ impl Statement {
                 .iter()
                 .filter(|permission| self.condition.is_empty() || is_listing(**permission));
             let names = possible
-                .map(|permission| actions(*permission)[0])
+                .map(|permission| s3_actions_of(*permission)[0])
                 .chain(BASIC_ACTIONS);
             let matching = Vec::from_iter(
                 names
@@ -175,7 +175,7 @@ impl Statement {
         let mut has_bucket = false;
         let mut objects = Vec::new();
         for resource in strings(&self.resource)? {
-            let path = resource.strip_prefix(ARN).unwrap_or_default();
+            let path = resource.strip_prefix(S3_ARN_PREFIX).unwrap_or_default();
             match path.split_once('/') {
                 None if path == bucket => has_bucket = true,
                 None if path == "*" => {
@@ -187,7 +187,7 @@ impl Statement {
                 }
                 _ => {
                     return Err(format!(
-                        "the resource {resource:?} must be {ARN}{bucket}, or lie below it"
+                        "the resource {resource:?} must be {S3_ARN_PREFIX}{bucket}, or lie below it"
                     ));
                 }
             }
@@ -216,8 +216,8 @@ impl Statement {
 }
 
 pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
-    if text.len() > MAX_BYTES {
-        return Err(format!("a policy is limited to {MAX_BYTES} bytes"));
+    if text.len() > MAX_POLICY_BYTES {
+        return Err(format!("a policy is limited to {MAX_POLICY_BYTES} bytes"));
     }
     let policy: Policy = serde_json::from_str(text.trim_start_matches('\u{feff}'))
         .map_err(|error| error.to_string())?;
@@ -246,9 +246,9 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
             let permission = Permission::EVERY
                 .iter()
                 .copied()
-                .find(|permission| actions(*permission).iter().any(is_action));
+                .find(|permission| s3_actions_of(*permission).iter().any(is_action));
             let permission = permission.ok_or_else(|| format!("no right allows {action:?}; settings and locks can be changed only with a scope (`wmall user set`)"))?;
-            let target = if is_action(&actions(permission)[0]) {
+            let target = if is_action(&s3_actions_of(permission)[0]) {
                 &mut granted
             } else {
                 &mut included
@@ -275,7 +275,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
             .iter()
             .find(|permission| !granted.get(key).is_some_and(|all| all.contains(permission)))
         {
-            let all = actions(*alone);
+            let all = s3_actions_of(*alone);
             return Err(format!(
                 "{} can be allowed only together with {} on the same resource",
                 all[1..].join(", "),
@@ -286,7 +286,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
 
     if granted.is_empty() {
         return Err(format!(
-            "no action applies to its resources; listings need {ARN}{bucket}, and objects {ARN}{bucket}/PREFIX*"
+            "no action applies to its resources; listings need {S3_ARN_PREFIX}{bucket}, and objects {S3_ARN_PREFIX}{bucket}/PREFIX*"
         ));
     }
 
@@ -326,14 +326,14 @@ pub(super) fn render(bucket: &str, rights: &[Right]) -> String {
                 .iter()
                 .filter(|permission| is_listing(**permission) == lists);
             let allowed = Vec::from_iter(
-                permissions.map(|permission| format!("s3:{}", actions(*permission)[0])),
+                permissions.map(|permission| format!("s3:{}", s3_actions_of(*permission)[0])),
             );
             let mut statement =
                 json!({"Effect": "Allow", "Principal": {"AWS": principal}, "Action": allowed});
             statement["Resource"] = if lists {
-                format!("{ARN}{bucket}")
+                format!("{S3_ARN_PREFIX}{bucket}")
             } else {
-                format!("{ARN}{bucket}/{pattern}")
+                format!("{S3_ARN_PREFIX}{bucket}/{pattern}")
             }
             .into();
             if lists && pattern != "*" {

@@ -4,19 +4,19 @@ use s3s::xml::Serialize;
 use s3s::{S3Request, dto};
 use wmall_proto::sharing::{Document, Setting};
 
-use super::reply::{Reply, check_bucket, configure, document, reply};
-use crate::context::Call;
+use super::reply::{Reply, apply_bucket_setting, check_bucket, read_bucket_document, reply};
+use crate::context::RequestContext;
 use crate::{cors, properties, xml};
 
 const MAX_BUCKET_TAGS: usize = 50;
 
 pub(super) async fn put_bucket_cors(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutBucketCorsInput>,
 ) -> Reply<dto::PutBucketCorsOutput> {
     let rules = request.input.cors_configuration;
-    cors::check(&rules.cors_rules)?;
-    configure(
+    cors::check_rules(&rules.cors_rules)?;
+    apply_bucket_setting(
         call,
         &request.input.bucket,
         Setting::Cors(Some(xml::write(|out| rules.serialize(out))?)),
@@ -25,10 +25,10 @@ pub(super) async fn put_bucket_cors(
 }
 
 pub(super) async fn get_bucket_cors(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketCorsInput>,
 ) -> Reply<dto::GetBucketCorsOutput> {
-    let text = document(
+    let text = read_bucket_document(
         call,
         &request.input.bucket,
         Document::Cors,
@@ -41,19 +41,19 @@ pub(super) async fn get_bucket_cors(
 }
 
 pub(super) async fn delete_bucket_cors(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeleteBucketCorsInput>,
 ) -> Reply<dto::DeleteBucketCorsOutput> {
-    configure(call, &request.input.bucket, Setting::Cors(None)).await
+    apply_bucket_setting(call, &request.input.bucket, Setting::Cors(None)).await
 }
 
 pub(super) async fn put_bucket_tagging(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutBucketTaggingInput>,
 ) -> Reply<dto::PutBucketTaggingOutput> {
     let tagging = request.input.tagging;
-    properties::tags(tagging.tag_set.clone(), MAX_BUCKET_TAGS)?;
-    configure(
+    properties::parse_tags(tagging.tag_set.clone(), MAX_BUCKET_TAGS)?;
+    apply_bucket_setting(
         call,
         &request.input.bucket,
         Setting::Tags(Some(xml::write(|out| tagging.serialize(out))?)),
@@ -62,24 +62,25 @@ pub(super) async fn put_bucket_tagging(
 }
 
 pub(super) async fn get_bucket_tagging(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketTaggingInput>,
 ) -> Reply<dto::GetBucketTaggingOutput> {
-    let text = document(call, &request.input.bucket, Document::Tags, "NoSuchTagSet").await?;
+    let text =
+        read_bucket_document(call, &request.input.bucket, Document::Tags, "NoSuchTagSet").await?;
     reply(dto::GetBucketTaggingOutput {
         tag_set: xml::read::<dto::Tagging>(&text)?.tag_set,
     })
 }
 
 pub(super) async fn delete_bucket_tagging(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeleteBucketTaggingInput>,
 ) -> Reply<dto::DeleteBucketTaggingOutput> {
-    configure(call, &request.input.bucket, Setting::Tags(None)).await
+    apply_bucket_setting(call, &request.input.bucket, Setting::Tags(None)).await
 }
 
 pub(super) async fn get_bucket_request_payment(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketRequestPaymentInput>,
 ) -> Reply<dto::GetBucketRequestPaymentOutput> {
     check_bucket(call, &request.input.bucket).await?;

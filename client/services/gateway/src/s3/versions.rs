@@ -9,10 +9,10 @@ use wmall_proto::versions::{
 };
 
 use super::multipart::{CHECKSUM_TYPE_HEADER, with_checksum};
-use super::reply::{Reply, configure, reply};
-use super::write::{bypasses_governance, check_locking};
-use crate::attributes::{self, etag_of, time};
-use crate::context::{Call, bucket_name, version_ref};
+use super::reply::{Reply, apply_bucket_setting, reply};
+use super::write::{bypasses_governance, require_object_lock_enabled};
+use crate::attributes::{self, etag_of, system_time_from_ms};
+use crate::context::{RequestContext, bucket_name, version_ref};
 use crate::error::{IntoS3, custom, not_configured, refine_not_found, replace_code};
 use crate::parts;
 use crate::properties::{self, DAY_MS, mode_name, parse_mode};
@@ -20,7 +20,7 @@ use crate::properties::{self, DAY_MS, mode_name, parse_mode};
 /// A year of 365¼ days, plus one millisecond. The extra millisecond distinguishes a period in years
 /// from a period in days, so that each is read back in its original unit.
 const YEAR_MS: u64 = 31_557_600_001;
-const MAX_YEARS: u64 = 100;
+const MAX_RETENTION_YEARS: u64 = 100;
 
 /// The version that a request's input names.
 macro_rules! target {
@@ -29,8 +29,12 @@ macro_rules! target {
     };
 }
 
-async fn set_versioning<T: Default>(call: &Call, bucket: &str, versioning: Versioning) -> Reply<T> {
-    let changed = configure(call, bucket, Setting::Versioning(versioning)).await;
+async fn set_versioning<T: Default>(
+    call: &RequestContext,
+    bucket: &str,
+    versioning: Versioning,
+) -> Reply<T> {
+    let changed = apply_bucket_setting(call, bucket, Setting::Versioning(versioning)).await;
     changed.map_err(|error| {
         replace_code(
             error,
@@ -41,7 +45,7 @@ async fn set_versioning<T: Default>(call: &Call, bucket: &str, versioning: Versi
 }
 
 pub(super) async fn put_bucket_versioning(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutBucketVersioningInput>,
 ) -> Reply<dto::PutBucketVersioningOutput> {
     let wanted = request.input.versioning_configuration;
@@ -70,7 +74,7 @@ pub(super) async fn put_bucket_versioning(
 }
 
 pub(super) async fn get_bucket_versioning(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetBucketVersioningInput>,
 ) -> Reply<dto::GetBucketVersioningOutput> {
     let status = match call
@@ -108,11 +112,11 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
     };
 
     let period_ms = u64::try_from(count).unwrap_or(0).saturating_mul(unit_ms);
-    if !(1..=MAX_YEARS * YEAR_MS).contains(&period_ms) {
+    if !(1..=MAX_RETENTION_YEARS * YEAR_MS).contains(&period_ms) {
         return Err(custom(
             "InvalidRetentionPeriod",
             http::StatusCode::BAD_REQUEST,
-            format!("the period must be between a day and {MAX_YEARS} years"),
+            format!("the period must be between a day and {MAX_RETENTION_YEARS} years"),
         ));
     }
 
@@ -123,7 +127,7 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
 }
 
 pub(super) async fn put_object_lock_configuration(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutObjectLockConfigurationInput>,
 ) -> Reply<dto::PutObjectLockConfigurationOutput> {
     let wanted = request.input.object_lock_configuration.unwrap_or_default();
@@ -143,7 +147,7 @@ pub(super) async fn put_object_lock_configuration(
 }
 
 pub(super) async fn get_object_lock_configuration(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetObjectLockConfigurationInput>,
 ) -> Reply<dto::GetObjectLockConfigurationOutput> {
     let Versioning::Locking(default) = call
@@ -179,7 +183,7 @@ pub(super) async fn get_object_lock_configuration(
 }
 
 async fn apply_change<T: Default>(
-    call: &Call,
+    call: &RequestContext,
     version: VersionRef,
     change: VersionChange,
 ) -> Reply<T> {
@@ -191,22 +195,27 @@ async fn apply_change<T: Default>(
         .map_err(|error| refine_not_found(error, &version))?;
 
     let mut response = reply(T::default())?;
-    properties::add_version(&mut response.headers, outcome.id, None);
+    properties::add_version_headers(&mut response.headers, outcome.id, None);
     Ok(response)
 }
 
 /// Returns the lock of a version. Fails if the version has no lock and the bucket has no Object
 /// Lock configuration.
-async fn read_lock(call: &Call, version: VersionRef) -> S3Result<ObjectLock> {
-    let lock = call.version(&version, false).await?.1.properties.lock;
+async fn read_lock(call: &RequestContext, version: VersionRef) -> S3Result<ObjectLock> {
+    let lock = call
+        .look_up_version(&version, false)
+        .await?
+        .1
+        .properties
+        .lock;
     if lock == ObjectLock::default() {
-        check_locking(call, &version.bucket).await?;
+        require_object_lock_enabled(call, &version.bucket).await?;
     }
     Ok(lock)
 }
 
 pub(super) async fn put_object_retention(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutObjectRetentionInput>,
 ) -> Reply<dto::PutObjectRetentionOutput> {
     let version = target!(request.input);
@@ -230,7 +239,7 @@ pub(super) async fn put_object_retention(
         }),
     };
 
-    check_locking(call, &version.bucket).await?;
+    require_object_lock_enabled(call, &version.bucket).await?;
     let bypass = bypasses_governance(
         call,
         &version.bucket,
@@ -240,7 +249,7 @@ pub(super) async fn put_object_retention(
 }
 
 pub(super) async fn get_object_retention(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetObjectRetentionInput>,
 ) -> Reply<dto::GetObjectRetentionOutput> {
     let found = read_lock(call, target!(request.input))
@@ -249,7 +258,7 @@ pub(super) async fn get_object_retention(
         .ok_or_else(|| not_configured("NoSuchObjectLockConfiguration"))?;
     let retention = dto::ObjectLockRetention {
         mode: Some(mode_name(found.mode).to_string().into()),
-        retain_until_date: Some(time(found.until_ms).into()),
+        retain_until_date: Some(system_time_from_ms(found.until_ms).into()),
     };
     reply(dto::GetObjectRetentionOutput {
         retention: Some(retention),
@@ -257,7 +266,7 @@ pub(super) async fn get_object_retention(
 }
 
 pub(super) async fn put_object_legal_hold(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutObjectLegalHoldInput>,
 ) -> Reply<dto::PutObjectLegalHoldOutput> {
     let version = target!(request.input);
@@ -266,12 +275,12 @@ pub(super) async fn put_object_legal_hold(
         .legal_hold
         .and_then(|hold| properties::parse_hold(hold.status?.as_str()));
     let is_held = is_held.ok_or_else(|| s3_error!(MalformedXML, "the status must be ON or OFF"))?;
-    check_locking(call, &version.bucket).await?;
+    require_object_lock_enabled(call, &version.bucket).await?;
     apply_change(call, version, VersionChange::Hold(is_held)).await
 }
 
 pub(super) async fn get_object_legal_hold(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetObjectLegalHoldInput>,
 ) -> Reply<dto::GetObjectLegalHoldOutput> {
     let status = if read_lock(call, target!(request.input)).await?.legal_hold {
@@ -287,19 +296,22 @@ pub(super) async fn get_object_legal_hold(
 }
 
 pub(super) async fn put_object_tagging(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::PutObjectTaggingInput>,
 ) -> Reply<dto::PutObjectTaggingOutput> {
     apply_change(
         call,
         target!(request.input),
-        VersionChange::Tags(properties::tags(request.input.tagging.tag_set, MAX_TAGS)?),
+        VersionChange::Tags(properties::parse_tags(
+            request.input.tagging.tag_set,
+            MAX_TAGS,
+        )?),
     )
     .await
 }
 
 pub(super) async fn delete_object_tagging(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::DeleteObjectTaggingInput>,
 ) -> Reply<dto::DeleteObjectTaggingOutput> {
     apply_change(
@@ -311,10 +323,10 @@ pub(super) async fn delete_object_tagging(
 }
 
 pub(super) async fn get_object_tagging(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetObjectTaggingInput>,
 ) -> Reply<dto::GetObjectTaggingOutput> {
-    let (_, info) = call.version(&target!(request.input), false).await?;
+    let (_, info) = call.look_up_version(&target!(request.input), false).await?;
     reply(dto::GetObjectTaggingOutput {
         tag_set: properties::tag_list(info.properties.tags),
         version_id: info.id.map(|id| id.to_string()),
@@ -322,7 +334,7 @@ pub(super) async fn get_object_tagging(
 }
 
 pub(super) async fn get_object_attributes(
-    call: &Call,
+    call: &RequestContext,
     request: S3Request<dto::GetObjectAttributesInput>,
 ) -> Reply<dto::GetObjectAttributesOutput> {
     let input = request.input;
@@ -333,7 +345,9 @@ pub(super) async fn get_object_attributes(
             .flat_map(|list| list.as_str().split(','))
             .any(|given| given.trim() == name)
     };
-    let (object, info) = call.version(&target!(input), wants("ObjectParts")).await?;
+    let (object, info) = call
+        .look_up_version(&target!(input), wants("ObjectParts"))
+        .await?;
 
     let etag = etag_of(object.attributes.as_ref(), object.record.file);
     let stored = object.attributes.unwrap_or_default();
@@ -370,14 +384,14 @@ pub(super) async fn get_object_attributes(
     });
 
     let checksum = dto::Checksum {
-        checksum_type: attributes::get(&stored, CHECKSUM_TYPE_HEADER).map(Into::into),
+        checksum_type: attributes::stored_header(&stored, CHECKSUM_TYPE_HEADER).map(Into::into),
         ..Default::default()
     };
 
     reply(dto::GetObjectAttributesOutput {
         checksum: (wants("Checksum") && sum.is_some()).then(|| with_checksum!(sum, checksum)),
         e_tag: wants("ETag").then_some(ETag::Strong(etag)),
-        last_modified: Some(time(object.record.modified_ms).into()),
+        last_modified: Some(system_time_from_ms(object.record.modified_ms).into()),
         object_parts,
         object_size: wants("ObjectSize").then_some(object.record.size as i64),
         storage_class: wants("StorageClass")

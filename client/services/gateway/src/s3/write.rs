@@ -16,8 +16,8 @@ use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
 
 use crate::attributes::{etag_of, write_response_headers};
 use crate::conditions::{ConditionOutcome, HttpValidators, header};
-use crate::content::{Budget, SourceFile};
-use crate::context::{Call, version_ref};
+use crate::content::{MemorySource, SourceFile};
+use crate::context::{RequestContext, version_ref};
 use crate::error::IntoS3;
 use crate::objects::Object;
 use crate::properties;
@@ -25,7 +25,7 @@ use crate::properties;
 pub(super) type ObjectLocation = (BucketName, ObjectName);
 
 /// Memory of a writer: the chunks in flight, and the one being filled.
-const WRITER_BYTES: u64 = 24 << 20;
+const WRITER_MEMORY_BYTES: u64 = 24 << 20;
 
 /// Returns whether a canned ACL lets anyone read.
 pub(super) fn is_public_acl(acl: &str) -> S3Result<bool> {
@@ -47,8 +47,8 @@ pub(super) fn is_public_acl(acl: &str) -> S3Result<bool> {
 }
 
 /// Checks the caller's right and the ACL before any data is stored. The metadata nodes check the right again at commit.
-pub(super) async fn admit(
-    call: &Call,
+pub(super) async fn check_write_access(
+    call: &RequestContext,
     (bucket, name): &ObjectLocation,
     acl: Option<&str>,
 ) -> S3Result {
@@ -92,17 +92,17 @@ pub(super) async fn admit(
     }
 }
 
-/// Like [`admit`], but also checks and returns the tags and the lock of the new object.
+/// Like [`check_write_access`], but also checks and returns the tags and the lock of the new object.
 pub(super) async fn admit_object(
-    call: &Call,
+    call: &RequestContext,
     to: &ObjectLocation,
     headers: &HeaderMap,
 ) -> S3Result<Properties> {
-    admit(call, to, header(headers, "x-amz-acl")).await?;
+    check_write_access(call, to, header(headers, "x-amz-acl")).await?;
     let properties = properties::from_request(headers)?;
 
     if properties.lock != ObjectLock::default() {
-        check_locking(call, &to.0).await?;
+        require_object_lock_enabled(call, &to.0).await?;
         if !call.has_scope(&to.0, Access::Write) {
             return Err(s3_error!(
                 AccessDenied,
@@ -125,7 +125,10 @@ pub(super) async fn admit_object(
     Ok(properties)
 }
 
-pub(super) async fn check_locking(call: &Call, bucket: &BucketName) -> S3Result {
+pub(super) async fn require_object_lock_enabled(
+    call: &RequestContext,
+    bucket: &BucketName,
+) -> S3Result {
     match call.client().versioning(bucket.clone()).await.s3()? {
         Versioning::Locking(_) => Ok(()),
         _ => Err(s3_error!(
@@ -137,14 +140,22 @@ pub(super) async fn check_locking(call: &Call, bucket: &BucketName) -> S3Result 
 
 /// Returns whether a request asks to bypass governance retention, and the caller has the scope to
 /// do so.
-pub(super) fn bypasses_governance(call: &Call, bucket: &BucketName, asked: Option<bool>) -> bool {
+pub(super) fn bypasses_governance(
+    call: &RequestContext,
+    bucket: &BucketName,
+    asked: Option<bool>,
+) -> bool {
     asked == Some(true) && call.has_scope(bucket, Access::Admin)
 }
 
 /// Returns the headers of the response to a write.
-pub(super) fn headers(file: FileId, version: &VersionOutcome, stored: &Attributes) -> HeaderMap {
+pub(super) fn response_headers(
+    file: FileId,
+    version: &VersionOutcome,
+    stored: &Attributes,
+) -> HeaderMap {
     let mut headers = write_response_headers(file, stored);
-    properties::add_version(
+    properties::add_version_headers(
         &mut headers,
         version.id.filter(|id| *id != VersionId::Null),
         version.expiry.as_ref(),
@@ -153,22 +164,22 @@ pub(super) fn headers(file: FileId, version: &VersionOutcome, stored: &Attribute
 }
 
 /// Reserves the memory for copying from `files`, and marks the request as a long operation.
-pub(super) async fn begin_copy(call: &Call, files: &[SourceFile]) -> S3Result {
+pub(super) async fn begin_copy(call: &RequestContext, files: &[SourceFile]) -> S3Result {
     let size: u64 = files.iter().map(|source| source.file.size()).sum();
     let chunk = files
         .iter()
         .map(|source| u64::from(source.file.chunk_size()))
         .max()
         .unwrap_or(0);
-    call.reserve((4 * size + (64 << 10)).min(WRITER_BYTES) + chunk.min(size))
+    call.reserve_memory((4 * size + (64 << 10)).min(WRITER_MEMORY_BYTES) + chunk.min(size))
         .await?;
     call.long_operation_started.notify_one();
     Ok(())
 }
 
 /// Translates `If-Match` and `If-None-Match` into a condition that the commit checks atomically.
-pub(super) async fn condition(
-    call: &Call,
+pub(super) async fn commit_condition(
+    call: &RequestContext,
     (bucket, name): &ObjectLocation,
     headers: &HeaderMap,
 ) -> S3Result<Condition> {
@@ -200,7 +211,7 @@ pub(super) async fn condition(
     }
 }
 
-pub(super) fn options(place: &ObjectLocation, condition: Condition) -> PutOptions {
+pub(super) fn put_options(place: &ObjectLocation, condition: Condition) -> PutOptions {
     PutOptions {
         object: Some(place.clone()),
         condition,
@@ -209,8 +220,8 @@ pub(super) fn options(place: &ObjectLocation, condition: Condition) -> PutOption
 }
 
 /// Looks up the source of a copy, and checks its conditions.
-pub(super) async fn source(
-    call: &Call,
+pub(super) async fn look_up_copy_source(
+    call: &RequestContext,
     source: &CopySource,
     headers: &HeaderMap,
 ) -> S3Result<(VersionRef, Object)> {
@@ -227,7 +238,7 @@ pub(super) async fn source(
     };
 
     let from = version_ref(bucket, key, version_id.as_deref())?;
-    let object = call.object(&from, true).await?;
+    let object = call.look_up_object(&from, true).await?;
 
     let validators = HttpValidators {
         etag: &etag_of(object.attributes.as_ref(), object.record.file),
@@ -245,7 +256,7 @@ pub(super) async fn source(
 /// Commits the concatenation of stored files. Reuses their chunks where possible, and copies only
 /// the remaining bytes.
 pub(super) async fn concatenate(
-    call: &Call,
+    call: &RequestContext,
     options: PutOptions,
     files: &[SourceFile],
     purpose: Purpose,
@@ -267,8 +278,11 @@ pub(super) async fn concatenate(
                 0
             };
 
-            let mut parts =
-                call.stream(source.clone(), shared..source.file.size(), Budget::Reserved)?;
+            let mut parts = call.stream(
+                source.clone(),
+                shared..source.file.size(),
+                MemorySource::Reserved,
+            )?;
             while let Some(bytes) = parts.next().await {
                 writer.write(&bytes?).await.s3()?;
             }

@@ -34,16 +34,16 @@ fn after_pass(rules: &PassRules, originals: &[Version], mut copies: Vec<Version>
 
     for change in changes.into_iter().chain(removals) {
         match change {
-            Change::Add(version, _) if has_history => copies.push(version),
-            Change::Add(version, _) => copies = vec![version],
-            Change::Remove(version) if has_history => copies.push(Version {
+            DestinationChange::Add(version, _) if has_history => copies.push(version),
+            DestinationChange::Add(version, _) => copies = vec![version],
+            DestinationChange::Remove(version) if has_history => copies.push(Version {
                 origin: version.origin + 1,
                 ..Version::default()
             }),
-            Change::Delete(version) | Change::Remove(version) => {
+            DestinationChange::Delete(version) | DestinationChange::Remove(version) => {
                 copies.retain(|copy| *copy != version)
             }
-            Change::Relabel(..) => {}
+            DestinationChange::Relabel(..) => {}
         }
     }
 

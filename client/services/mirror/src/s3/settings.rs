@@ -5,15 +5,16 @@ use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
 use wmall_proto::versions::Versioning;
 
-use super::{S3Bucket, SETTINGS_FILE, damaged, path};
+use super::{S3Bucket, SETTINGS_FILE, corruption_error, path};
 use crate::object::{
-    PrepareOptions, Result, Settings, SideStatus, check_sealed, choose_keyring, error,
+    BucketSettings, PrepareOptions, Result, SideStatus, check_sealed_names_unchanged,
+    choose_keyring, error,
 };
 use crate::s3_format::{INTERNAL_DIRECTORY, decode_settings, encode_settings};
 
 impl S3Bucket {
     /// Returns the root and the settings of the innermost mirror that contains the prefix.
-    async fn find_mirror(&self) -> Result<Option<(&str, Settings)>> {
+    async fn find_mirror(&self) -> Result<Option<(&str, BucketSettings)>> {
         let parents = self
             .prefix
             .rmatch_indices('/')
@@ -28,7 +29,7 @@ impl S3Bucket {
                 Ok(Some(bytes)) => {
                     return Ok(Some((
                         root,
-                        decode_settings(&bytes).ok_or_else(|| damaged(SETTINGS_FILE))?,
+                        decode_settings(&bytes).ok_or_else(|| corruption_error(SETTINGS_FILE))?,
                     )));
                 }
                 // Ignore a denial for a parent directory, because the access key may be limited to
@@ -42,7 +43,7 @@ impl S3Bucket {
         Ok(None)
     }
 
-    fn status(&self, settings: Settings) -> SideStatus {
+    fn status(&self, settings: BucketSettings) -> SideStatus {
         SideStatus {
             directory: self.directory().into(),
             has_history: self.is_mirror() && settings.versioning != Versioning::Off,
@@ -71,9 +72,9 @@ impl S3Bucket {
         }
 
         let known = self.service.versioning().await?;
-        let settings = Settings {
+        let settings = BucketSettings {
             versioning: known.versioning,
-            ..Settings::default()
+            ..BucketSettings::default()
         };
         Ok(SideStatus {
             has_unknown_history: !known.is_complete,
@@ -106,7 +107,7 @@ impl S3Bucket {
         });
         let (root, current) = found.unzip();
         self.set_root(Some(root.unwrap_or(&self.prefix)));
-        check_sealed(wanted.source, &settings.name, self.directory())?;
+        check_sealed_names_unchanged(wanted.source, &settings.name, self.directory())?;
 
         let before = current.clone().unwrap_or_default();
         settings.keyring =

@@ -12,12 +12,12 @@ use wmall_ledger::json::Decimal;
 use crate::error::{TillError, invalid, quoted};
 use crate::findings::{Findings, PREVIEW_ROWS};
 use crate::notation::AmountNotation;
-use crate::rows::{ColumnLayout, RowReader, UNUSED_COLUMN, is_total, parse_column_names};
+use crate::rows::{ColumnLayout, RowReader, UNUSED_COLUMN, is_totals_label, parse_column_names};
 use crate::sale::parse_id;
 use crate::text::FileOptions;
 
 /// The columns that a catalogue can have, by their default header names.
-const ROLES: [&str; 12] = [
+const DEFAULT_COLUMN_NAMES: [&str; 12] = [
     "sku",
     "price",
     "stock",
@@ -46,7 +46,7 @@ pub struct CatalogueColumns([String; 12]);
 
 impl Default for CatalogueColumns {
     fn default() -> Self {
-        Self(ROLES.map(String::from))
+        Self(DEFAULT_COLUMN_NAMES.map(String::from))
     }
 }
 
@@ -56,9 +56,14 @@ impl FromStr for CatalogueColumns {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let names = parse_column_names(ROLES, text)?;
+        let names = parse_column_names(DEFAULT_COLUMN_NAMES, text)?;
         let is_taken = |own: usize| {
-            names[own] == ROLES[own] && names.iter().filter(|name| **name == ROLES[own]).count() > 1
+            names[own] == DEFAULT_COLUMN_NAMES[own]
+                && names
+                    .iter()
+                    .filter(|name| **name == DEFAULT_COLUMN_NAMES[own])
+                    .count()
+                    > 1
         };
         Ok(Self(std::array::from_fn(|own| {
             if is_taken(own) {
@@ -109,7 +114,7 @@ pub struct CatalogueTotals {
 
 /// Returns a cell's text, or `None` if the cell is empty. The word `none` becomes an empty string,
 /// which removes the current value.
-fn removable(text: String) -> Option<String> {
+fn parse_clearable_cell(text: String) -> Option<String> {
     (!text.is_empty()).then(|| {
         if text.eq_ignore_ascii_case("none") {
             String::new()
@@ -124,7 +129,7 @@ fn one_line(text: &str) -> Option<String> {
     Some(Vec::from_iter(text.split_whitespace()).join(" ")).filter(|text| !text.is_empty())
 }
 
-fn items(text: &str) -> impl Iterator<Item = &str> {
+fn split_list_cell(text: &str) -> impl Iterator<Item = &str> {
     text.split(['|', ';', '\n'])
         .map(str::trim)
         .filter(|item| !item.is_empty())
@@ -138,7 +143,7 @@ fn attributes(text: &str) -> Result<Vec<Attribute>, String> {
             value: one_line(value)?,
         })
     };
-    items(text)
+    split_list_cell(text)
         .map(|item| {
             attribute(item)
                 .ok_or_else(|| format!("the attribute {} is not NAME=VALUE", quoted(item)))
@@ -208,15 +213,16 @@ fn parse_row(
             "the return period must be a whole number of days",
         )?,
         product: one_line(parse_id("product", &product)?),
-        variant: one_line(&variant).and_then(removable),
+        variant: one_line(&variant).and_then(parse_clearable_cell),
         name: one_line(&name),
         category: one_line(&category),
-        attributes: removable(attribute_list)
+        attributes: parse_clearable_cell(attribute_list)
             .as_deref()
             .map(attributes)
             .transpose()?,
-        description: removable(description),
-        images: removable(image).map(|text| items(&text).map(Into::into).collect()),
+        description: parse_clearable_cell(description),
+        images: parse_clearable_cell(image)
+            .map(|text| split_list_cell(&text).map(Into::into).collect()),
     };
 
     // Check the row against the ledger's rules for listings, with placeholders for the missing
@@ -253,7 +259,7 @@ fn parse_row(
 }
 
 /// Replaces "the amount" in an error message with the column's role.
-fn in_column(mut error: TillError, role: &str) -> TillError {
+fn name_column_in_error(mut error: TillError, role: &str) -> TillError {
     if let TillError::Invalid { why, .. } = &mut error {
         *why = why.replacen("the amount", &format!("the {role}"), 1);
     }
@@ -285,7 +291,7 @@ pub(super) fn read(
     findings.encoding = rows.encoding;
     let bad = &mut findings.bad_rows;
     let is_renamed = |(column, name): &(usize, &String)| {
-        ![ROLES[*column], UNUSED_COLUMN].contains(&name.as_str())
+        ![DEFAULT_COLUMN_NAMES[*column], UNUSED_COLUMN].contains(&name.as_str())
     };
     if let Some((_, name)) = columns
         .0
@@ -313,9 +319,9 @@ pub(super) fn read(
 
         let [sku, .., name, _, _, _, _] = &fields;
         if if sku.is_empty() {
-            fields.iter().any(|text| is_total(text))
+            fields.iter().any(|text| is_totals_label(text))
         } else {
-            is_total(sku) && name.is_empty()
+            is_totals_label(sku) && name.is_empty()
         } {
             if !totals.skipped.contains(sku) {
                 totals.skipped.push(sku.clone());
@@ -332,10 +338,15 @@ pub(super) fn read(
         }
 
         let mut numbers = [None; 4];
-        for ((number, text), role) in numbers.iter_mut().zip(&fields[1..]).zip(&ROLES[1..]) {
+        for ((number, text), role) in numbers
+            .iter_mut()
+            .zip(&fields[1..])
+            .zip(&DEFAULT_COLUMN_NAMES[1..])
+        {
             if !(text.is_empty() || *role == "limit" && text.eq_ignore_ascii_case("none")) {
-                let read = notation.read(line, text.trim_end_matches("POINT"));
-                *number = bad.ok_or_record(read.map_err(|error| in_column(error, role)))?;
+                let read = notation.parse_with_both_marks(line, text.trim_end_matches("POINT"));
+                *number =
+                    bad.ok_or_record(read.map_err(|error| name_column_in_error(error, role)))?;
             }
         }
         raw.push((line, fields, numbers));
@@ -343,7 +354,7 @@ pub(super) fn read(
 
     let mut all = Vec::<(u64, Row)>::new();
     let mut seen = BTreeMap::new();
-    let Some(mark) = bad.ok_or_record(notation.mark_index())? else {
+    let Some(mark) = bad.ok_or_record(notation.decimal_mark_index())? else {
         return Ok((all, totals));
     };
     for (line, fields, numbers) in raw {

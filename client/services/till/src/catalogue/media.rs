@@ -103,7 +103,7 @@ impl MediaCell<'_> {
 }
 
 /// Returns each distinct description or image cell, with the first line on which it appears.
-fn cells(rows: &[(u64, Row)]) -> BTreeMap<MediaCell<'_>, u64> {
+fn distinct_media_cells(rows: &[(u64, Row)]) -> BTreeMap<MediaCell<'_>, u64> {
     let mut all = BTreeMap::new();
     for (line, row) in rows.iter().rev() {
         let description = row
@@ -124,8 +124,11 @@ fn cells(rows: &[(u64, Row)]) -> BTreeMap<MediaCell<'_>, u64> {
 }
 
 /// Checks all descriptions and images. Returns whether any must be stored.
-pub(super) fn check(rows: &[(u64, Row)], directory: Option<&Path>) -> Result<bool, TillError> {
-    let mut new = cells(rows)
+pub(super) fn check_and_needs_upload(
+    rows: &[(u64, Row)],
+    directory: Option<&Path>,
+) -> Result<bool, TillError> {
+    let mut new = distinct_media_cells(rows)
         .into_iter()
         .filter(|(cell, _)| cell.id().is_none());
     new.try_fold(false, |_, (cell, line)| {
@@ -133,7 +136,7 @@ pub(super) fn check(rows: &[(u64, Row)], directory: Option<&Path>) -> Result<boo
     })
 }
 
-async fn store(
+async fn upload_cell(
     target: Option<&(Client, BucketName)>,
     directory: Option<&Path>,
     cell: MediaCell<'_>,
@@ -168,12 +171,12 @@ pub(super) async fn upload(
     target: Option<&(Client, BucketName)>,
     directory: Option<&Path>,
 ) -> Result<MediaIds, TillError> {
-    let cells = cells(rows);
+    let cells = distinct_media_cells(rows);
     let mut files = MediaIds::default();
     let uploads = Vec::from_iter(
         cells
             .iter()
-            .map(|(cell, line)| Box::pin(store(target, directory, *cell, *line))),
+            .map(|(cell, line)| Box::pin(upload_cell(target, directory, *cell, *line))),
     );
     let ids: Vec<_> = stream::iter(uploads)
         .buffered(CONCURRENT_UPLOADS)

@@ -30,7 +30,7 @@ use crate::findings::Findings;
 use crate::text::FileOptions;
 
 /// No more products are added to a transaction once it reaches this size.
-const BATCH_BYTES: usize = 48 << 10;
+const TARGET_TRANSACTION_BYTES: usize = 48 << 10;
 
 /// A catalogue file that has been read.
 pub struct Catalogue {
@@ -93,7 +93,7 @@ impl Catalogue {
         let (rows, totals) = file::read(input, columns, options, &mut findings)?;
         let needs_store = findings
             .bad_rows
-            .ok_or_record(media::check(&rows, directory.as_deref()))?
+            .ok_or_record(media::check_and_needs_upload(&rows, directory.as_deref()))?
             .unwrap_or(false);
         Ok(Self {
             rows,
@@ -145,8 +145,8 @@ impl Catalogue {
         while let Some(&(line, _)) = listings.peek() {
             let mut products = Vec::new();
             let mut bytes = 0;
-            while let Some((_, listing)) =
-                listings.next_if(|_| products.len() < MAX_LISTINGS && bytes < BATCH_BYTES)
+            while let Some((_, listing)) = listings
+                .next_if(|_| products.len() < MAX_LISTINGS && bytes < TARGET_TRANSACTION_BYTES)
             {
                 bytes += encode(&listing).len();
                 products.push(listing);

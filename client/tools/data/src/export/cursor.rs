@@ -11,7 +11,7 @@ use wmall_proto::rpc::Condition;
 use super::destination::Destination;
 use super::error::ExportError;
 use super::gaps::ExportGap;
-use super::source::{ExportSource, SourceMark};
+use super::source::{ExportSource, SourcePosition};
 
 const CURSOR_FILE: &str = "export.json";
 
@@ -29,9 +29,9 @@ pub enum Scope {
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct SourceProgress {
     /// The position in the source before which all rows have been exported.
-    pub(super) done: SourceMark,
+    pub(super) done: SourcePosition,
     /// The end of the part that is being written, and its number of rows.
-    pub(super) writing: Option<(SourceMark, u64)>,
+    pub(super) writing: Option<(SourcePosition, u64)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -100,7 +100,7 @@ impl ExportCursor {
 
     /// Returns the heights of the last fully exported block and of the last block that may be
     /// partly exported.
-    pub(super) fn heights(&self, sources: &[ExportSource]) -> (u64, u64) {
+    pub(super) fn complete_and_partial_heights(&self, sources: &[ExportSource]) -> (u64, u64) {
         let by_height = sources
             .iter()
             .filter(|source| !matches!(source, ExportSource::Sales(_)));

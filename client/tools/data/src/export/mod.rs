@@ -27,7 +27,7 @@ pub use self::destination::Destination;
 pub use self::error::ExportError;
 pub use self::gaps::{ExportGap, GapKind};
 use self::source::ExportSource;
-use self::tables::OPENING_BALANCES;
+use self::tables::OPENING_BALANCES_TABLE;
 
 /// What one run has added.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -113,9 +113,11 @@ pub async fn export(
         opening_error: None,
     };
 
-    match succession::write_opening(chain, &mut cursor, to).await {
+    match succession::write_gaps_and_opening_balances(chain, &mut cursor, to).await {
         Ok(0) => {}
-        Ok(rows) => exported.rows.extend([(OPENING_BALANCES.into(), rows)]),
+        Ok(rows) => exported
+            .rows
+            .extend([(OPENING_BALANCES_TABLE.into(), rows)]),
         // Continue without the balances: they need F + 1 validators of release 0.4.0 or later,
         // whereas the other tables need only one validator.
         Err(ExportError::Chain(why)) => exported.opening_error = Some(why.to_string()),

@@ -9,11 +9,11 @@ use wmall_ledger::{AccountId, Transaction, decode, read_batch};
 use super::tables::Tables;
 
 /// The export writes its rows in parts, and starts a new part once the rows reach this many bytes.
-const PART_BYTES: usize = 8 << 20;
+const TARGET_PART_BYTES: usize = 8 << 20;
 
 /// A position in a source: `[block height, index in the block]`, or `[closing time, order id]` for
 /// sales.
-pub(super) type SourceMark = [u64; 2];
+pub(super) type SourcePosition = [u64; 2];
 
 pub(super) enum ExportSource {
     Blocks,
@@ -25,12 +25,12 @@ pub(super) enum ExportSource {
 /// which the next part starts.
 pub(super) struct ExportPart {
     pub(super) tables: Tables,
-    pub(super) end: SourceMark,
+    pub(super) end: SourcePosition,
 }
 
 impl ExportPart {
     pub(super) fn is_full(&self) -> bool {
-        self.tables.bytes() >= PART_BYTES
+        self.tables.bytes() >= TARGET_PART_BYTES
     }
 }
 
@@ -48,8 +48,8 @@ impl ExportSource {
     pub(super) async fn read(
         &self,
         chain: &ChainClient,
-        from: SourceMark,
-        until: SourceMark,
+        from: SourcePosition,
+        until: SourcePosition,
         is_fixed: bool,
     ) -> Result<ExportPart, ChainError> {
         let mut part = ExportPart {

@@ -45,7 +45,11 @@ pub(super) async fn advance_to_current_chain(
     for id in skipped {
         gaps.extend(gaps_of(Hex(*id), (0, 0), inherited.take()));
     }
-    gaps.extend(gaps_of(cursor.chain, cursor.heights(sources), inherited));
+    gaps.extend(gaps_of(
+        cursor.chain,
+        cursor.complete_and_partial_heights(sources),
+        inherited,
+    ));
 
     cursor.gaps.extend(gaps);
     cursor.switch_to_successor(current);
@@ -64,7 +68,7 @@ async fn write_all_balances(
         let mut tables = Tables::default();
         for balance in page.balances {
             let holding = decode(&balance.holding.0).map_err(ChainError::from)?;
-            tables.add_opening(
+            tables.add_opening_balance(
                 chain.genesis().time.0,
                 &AccountId(balance.account.0),
                 &holding,
@@ -82,7 +86,7 @@ async fn write_all_balances(
 }
 
 /// Writes the gaps and the inherited balances, once for each successor. Returns the number of balances.
-pub(super) async fn write_opening(
+pub(super) async fn write_gaps_and_opening_balances(
     chain: &ChainClient,
     cursor: &mut ExportCursor,
     to: &Destination,
@@ -105,7 +109,7 @@ pub(super) async fn write_opening(
         Scope::Account(account) => {
             let mut tables = Tables::default();
             for holding in chain.inherited_holdings(&account).await? {
-                tables.add_opening(chain.genesis().time.0, &account, &holding);
+                tables.add_opening_balance(chain.genesis().time.0, &account, &holding);
             }
             write_part(to, cursor.chain, 0, &tables).await?
         }

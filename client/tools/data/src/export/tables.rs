@@ -9,9 +9,9 @@ use wmall_chain_runtime::mall::{OrderDetails, OrderState};
 use wmall_chain_runtime::{decode_act, decode_event, result_code};
 use wmall_ledger::{AccountId, LedgerEvent, Receipt, Unsigned};
 
-pub(super) const OPENING_BALANCES: &str = "opening_balances";
+pub(super) const OPENING_BALANCES_TABLE: &str = "opening_balances";
 /// Number of leading characters of an address that depend only on the first half of the account id.
-const PREFIX_LENGTH: usize = 31;
+const ADDRESS_PREFIX_CHARS: usize = 31;
 
 /// The rows of one part: for each table, its JSON Lines and its row count.
 #[derive(Default)]
@@ -121,7 +121,7 @@ impl Tables {
         }
     }
 
-    pub(super) fn add_opening(
+    pub(super) fn add_opening_balance(
         &mut self,
         at_ms: u64,
         account: &AccountId,
@@ -132,11 +132,11 @@ impl Tables {
         let row = json!({
             "time": timestamp(at_ms),
             "account": is_complete.then_some(&address),
-            "account_prefix": address[..PREFIX_LENGTH],
+            "account_prefix": address[..ADDRESS_PREFIX_CHARS],
             "asset": holding.asset,
             "units": holding.balance,
         });
-        self.add(OPENING_BALANCES, &row);
+        self.add(OPENING_BALANCES_TABLE, &row);
     }
 
     pub(super) fn add_order(&mut self, closed_ms: u64, sale: &OrderDetails) {

@@ -8,7 +8,7 @@ use wmall_proto::rpc::{Ack, Reference};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use super::snapshot::OldFile;
-use super::source::{OldCluster, error_of};
+use super::source::{OldCluster, error_line_of};
 use crate::error::{TransferCode, TransferError};
 
 pub(super) enum CopyOutcome {
@@ -23,7 +23,7 @@ pub(super) enum CopyOutcome {
 }
 
 /// Ensures that the staging bucket contains the file, named by its CID, and verifies the copy.
-pub(super) async fn copy(
+pub(super) async fn copy_to_staging_bucket(
     old: &OldCluster,
     new: &Client,
     file: &OldFile,
@@ -106,7 +106,7 @@ async fn transfer(
         Ok(summary) => Ok(CopyOutcome::New(summary.size)),
         Err(error) if error.code() != ErrorCode::Changed => Err(error.into()),
         Err(error) if output.status.success() => Ok(CopyOutcome::Unreadable(error.to_string())),
-        Err(_) => Ok(match error_of(&output) {
+        Err(_) => Ok(match error_line_of(&output) {
             why if Mark::NO_FILE_IN_FORMAT_1.is_on(&why) => CopyOutcome::Expired,
             why => CopyOutcome::Unreadable(why),
         }),

@@ -117,7 +117,7 @@ pub async fn migrate(
         )?;
 
         migration.check_counts(&mut report).await?;
-        migration.apply_rules().await?;
+        migration.apply_scopes_and_bucket_rules().await?;
         migration.remove_staging().await?;
         report.summary.complete = true;
     }
@@ -146,7 +146,9 @@ fn warn_of_derived_files(
     snapshot: &Snapshot,
     report: &mut MigrationReport<'_>,
 ) -> Result<(), TransferError> {
-    let count = snapshot.derived_files().map_err(snapshot_error)?;
+    let count = snapshot
+        .count_chunks_served_as_files()
+        .map_err(snapshot_error)?;
     if count > 0 {
         report.emit(MigrationEvent::Warning(format!("the old cluster's metadata was rebuilt, so it serves {count} chunks of other files under CIDs of \
              their own; those CIDs are not migrated unless you `get` and `put` them"
@@ -194,7 +196,7 @@ impl Migration {
         })
     }
 
-    async fn new_buckets(&self) -> Result<BTreeMap<BucketName, Bucket>, TransferError> {
+    async fn buckets_of_new_cluster(&self) -> Result<BTreeMap<BucketName, Bucket>, TransferError> {
         Ok(self
             .new
             .buckets()
@@ -243,7 +245,7 @@ impl Migration {
             }
         }
 
-        let existing = self.new_buckets().await?;
+        let existing = self.buckets_of_new_cluster().await?;
         let is_resumed = self
             .staging
             .values()
@@ -295,7 +297,7 @@ impl Migration {
             }
         }
 
-        report.check()
+        report.check_no_problems()
     }
 
     async fn create_pools_and_buckets(&self) -> Result<(), TransferError> {
@@ -317,7 +319,7 @@ impl Migration {
                 })?;
         }
 
-        let existing = self.new_buckets().await?;
+        let existing = self.buckets_of_new_cluster().await?;
         let transient = BucketRules {
             undelete_ms: 0,
             ..BucketRules::default()
@@ -363,7 +365,7 @@ impl Migration {
             async move {
                 let mut outcomes = Vec::new();
                 for staging in buckets {
-                    outcomes.push(copy::copy(&old, &new, &file, staging).await?);
+                    outcomes.push(copy::copy_to_staging_bucket(&old, &new, &file, staging).await?);
                 }
                 Ok((file, outcomes))
             }
@@ -379,7 +381,9 @@ impl Migration {
                     // A file that is gone is assumed to have expired. If a user removed it instead,
                     // the comparison of snapshots after the copy detects that.
                     CopyOutcome::Present | CopyOutcome::Expired => {}
-                    CopyOutcome::Unreadable(why) => return report.unreadable_file(file.id, &why),
+                    CopyOutcome::Unreadable(why) => {
+                        return report.record_unreadable_file(file.id, &why);
+                    }
                 }
             }
             Ok(())
@@ -397,7 +401,7 @@ impl Migration {
     /// Compares each bucket's object count with the old cluster's. All old objects have been imported by now,
     /// so a higher count means that the bucket also contains other objects.
     async fn check_counts(&self, report: &mut MigrationReport<'_>) -> Result<(), TransferError> {
-        let found = self.new_buckets().await?;
+        let found = self.buckets_of_new_cluster().await?;
         for OldBucket { name, objects, .. } in &self.buckets {
             let expected = objects.saturating_sub(report.omitted.get(name).copied().unwrap_or(0));
             let found = found.get(name).map_or(0, |bucket| bucket.objects);
@@ -409,10 +413,10 @@ impl Migration {
             }
         }
 
-        report.check()
+        report.check_no_problems()
     }
 
-    async fn apply_rules(&self) -> Result<(), TransferError> {
+    async fn apply_scopes_and_bucket_rules(&self) -> Result<(), TransferError> {
         for user in self.snapshot.users().map_err(snapshot_error)? {
             self.new.set_scopes(user).await?;
         }

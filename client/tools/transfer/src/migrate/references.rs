@@ -14,7 +14,7 @@ use super::tasks::for_each_concurrent;
 use crate::error::TransferError;
 
 /// Number of concurrent imports. The leader commits imports that arrive together in one log entry.
-const CONCURRENCY: usize = 32;
+const MAX_CONCURRENT_IMPORTS: usize = 32;
 const PAGE_SIZE: u32 = 1000;
 
 /// Imports one reference. Returns `false` if its file was not copied.
@@ -65,7 +65,7 @@ pub(super) async fn import_objects(
 
     for_each_concurrent(
         snapshot.objects().map_err(snapshot_error)?,
-        CONCURRENCY,
+        MAX_CONCURRENT_IMPORTS,
         start,
         finish,
     )
@@ -87,7 +87,7 @@ pub(super) async fn import_pins(
         let new = new.clone();
         async move { Ok(import(&new, file.id, Reference::Pin(file.pin)).await?) }
     };
-    for_each_concurrent(pinned, CONCURRENCY, start, |_| Ok(())).await
+    for_each_concurrent(pinned, MAX_CONCURRENT_IMPORTS, start, |_| Ok(())).await
 }
 
 pub(super) async fn import_removed(
@@ -95,7 +95,10 @@ pub(super) async fn import_removed(
     snapshot: &Snapshot,
     now_ms: u64,
 ) -> Result<(), TransferError> {
-    let mut records = snapshot.removed().map_err(snapshot_error)?.peekable();
+    let mut records = snapshot
+        .removed_versions()
+        .map_err(snapshot_error)?
+        .peekable();
     // Import the versions of one name in order, so that `undelete` restores the same version as in the old
     // cluster.
     let by_name = std::iter::from_fn(|| -> Option<io::Result<NamedRecord<Vec<TrashRecord>>>> {
@@ -110,7 +113,7 @@ pub(super) async fn import_removed(
     });
 
     let start = |versions| import_versions(new.clone(), versions);
-    for_each_concurrent(by_name, CONCURRENCY, start, Ok).await
+    for_each_concurrent(by_name, MAX_CONCURRENT_IMPORTS, start, Ok).await
 }
 
 /// Imports the versions of one name that an earlier run has not imported.

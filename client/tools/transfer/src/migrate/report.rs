@@ -86,7 +86,7 @@ impl<'a> MigrationReport<'a> {
             summary.bytes += file.size * file.pools.len() as u64;
             summary.pins += u64::from(is_pinned(file.pin, now_ms));
         }
-        for removed in snapshot.removed()? {
+        for removed in snapshot.removed_versions()? {
             summary.removed_objects += u64::from(removed?.2.due_ms > now_ms);
         }
 
@@ -116,11 +116,15 @@ impl<'a> MigrationReport<'a> {
         if self.problems < MAX_PROBLEMS {
             Ok(())
         } else {
-            self.check()
+            self.check_no_problems()
         }
     }
 
-    pub(super) fn unreadable_file(&mut self, file: FileId, why: &str) -> Result<(), TransferError> {
+    pub(super) fn record_unreadable_file(
+        &mut self,
+        file: FileId,
+        why: &str,
+    ) -> Result<(), TransferError> {
         if !self.may_skip.contains(&file) {
             return self.add_problem(format!(
                 "the old cluster cannot read {file}: {why} (if the file is permanently lost, add \
@@ -149,7 +153,7 @@ impl<'a> MigrationReport<'a> {
     }
 
     /// Fails if any problem has been reported.
-    pub(super) fn check(&self) -> Result<(), TransferError> {
+    pub(super) fn check_no_problems(&self) -> Result<(), TransferError> {
         if self.problems == 0 {
             return Ok(());
         }

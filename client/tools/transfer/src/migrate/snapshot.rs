@@ -127,7 +127,7 @@ fn read_pair(reader: &mut impl Read) -> io::Result<Option<KeyValue>> {
 }
 
 /// Splits a key of the form `BUCKET\0NAME`, and attaches both names to `record`.
-fn named<T>(key: &[u8], record: T) -> io::Result<NamedRecord<T>> {
+fn attach_names_from_key<T>(key: &[u8], record: T) -> io::Result<NamedRecord<T>> {
     let names = std::str::from_utf8(key)
         .ok()
         .and_then(|key| key.split_once('\0'));
@@ -263,24 +263,26 @@ impl Snapshot {
     }
 
     /// Counts the chunks that a metadata rebuild made readable as files.
-    pub(super) fn derived_files(&self) -> io::Result<u64> {
+    pub(super) fn count_chunks_served_as_files(&self) -> io::Result<u64> {
         self.records(b'y', |_, _| Ok(1u64))?.sum()
     }
 
     pub(super) fn objects(
         &self,
     ) -> io::Result<impl Iterator<Item = io::Result<NamedRecord<ObjectRecord>>> + use<>> {
-        self.records(b'o', |key, value| named(key, object_record(decode(value)?)))
+        self.records(b'o', |key, value| {
+            attach_names_from_key(key, object_record(decode(value)?))
+        })
     }
 
     /// Iterates over the removed versions. The versions of one name are ordered oldest first.
-    pub(super) fn removed(
+    pub(super) fn removed_versions(
         &self,
     ) -> io::Result<impl Iterator<Item = io::Result<NamedRecord<TrashRecord>>> + use<>> {
         self.records(b'x', |key, value| {
             let (stored, removed_ms, due_ms): StoredTrash = decode(value)?;
             // The key ends with a zero byte and the version number.
-            named(
+            attach_names_from_key(
                 &key[..key.len().saturating_sub(9)],
                 TrashRecord {
                     object: object_record(stored),
@@ -316,7 +318,7 @@ impl Snapshot {
         for object in self.objects()? {
             add(codec::encode(&object?));
         }
-        for removed in self.removed()? {
+        for removed in self.removed_versions()? {
             let removed = removed?;
             if removed.2.due_ms > cutoff_ms {
                 add(codec::encode(&removed));

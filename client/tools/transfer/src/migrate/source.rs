@@ -18,7 +18,7 @@ pub(super) struct OldCluster {
 }
 
 /// Returns the error that the old binary printed, on one line.
-pub(super) fn error_of(output: &Output) -> String {
+pub(super) fn error_line_of(output: &Output) -> String {
     let stderr = String::from_utf8_lossy(&output.stderr);
     let error = stderr.lines().find(|line| line.starts_with("error"));
     error.map_or_else(
@@ -68,7 +68,7 @@ impl OldCluster {
         if !output.status.success() || !path.exists() {
             let reason = format!(
                 "cannot read the old cluster's metadata: {}",
-                error_of(&output)
+                error_line_of(&output)
             );
             return Err(TransferError::new(TransferCode::SourceFailed, reason).hint(
                 "start the old cluster with its own binary, and pass that binary and an admin's \

@@ -17,7 +17,7 @@ const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// For this long after a change, a file may change again without getting new timestamps. Writes
 /// through a memory map update the timestamps only once per writeback, and Linux starts a writeback
 /// after 30 seconds.
-const RECENT_WINDOW: Duration = Duration::from_secs(60);
+const UNRELIABLE_TIMESTAMP_WINDOW: Duration = Duration::from_secs(60);
 /// Bytes hashed at a time.
 const BUFFER_BYTES: u64 = 256 << 10;
 
@@ -53,7 +53,7 @@ impl FileStamp {
 
     /// Returns whether the file may still change without a change of its stamp.
     pub(super) fn is_recent(&self) -> bool {
-        self.age() < RECENT_WINDOW
+        self.age() < UNRELIABLE_TIMESTAMP_WINDOW
     }
 
     pub(super) fn still_describes(&self, file: &File) -> io::Result<bool> {

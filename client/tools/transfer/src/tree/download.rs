@@ -25,7 +25,7 @@ use crate::error::{TransferCode, TransferError};
 use crate::part_file::is_part_name;
 
 /// Downloads the new and changed objects, and then removes the local files in `removals`.
-pub(super) async fn pass(
+pub(super) async fn download_directory(
     job: &Arc<TransferJob>,
     workers: &mut Workers,
     removals: &Removals,
@@ -33,7 +33,7 @@ pub(super) async fn pass(
     let moved = if removals.is_empty() || job.dry_run {
         Vec::new()
     } else {
-        move_obstacles(job, workers, removals).await?
+        move_conflicting_files_aside(job, workers, removals).await?
     };
 
     let mut comparison = Comparison::new(job);
@@ -121,7 +121,7 @@ fn check_name(name: &str, files: &AncestorSet) -> Result<(), TransferError> {
 
 /// Moves aside the files in `removals` that block a download: a file where an object needs a
 /// directory, and the files of a directory where an object needs a file. Returns their new names.
-async fn move_obstacles(
+async fn move_conflicting_files_aside(
     job: &Arc<TransferJob>,
     workers: &Workers,
     removals: &Removals,

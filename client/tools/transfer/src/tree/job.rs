@@ -109,7 +109,10 @@ impl TransferJob {
     }
 
     /// Fails if the source lacks any of the `markers`.
-    pub(super) async fn check_markers(&self, direction: Direction) -> Result<(), TransferError> {
+    pub(super) async fn check_required_files(
+        &self,
+        direction: Direction,
+    ) -> Result<(), TransferError> {
         for marker in &self.markers {
             let exists = match direction {
                 Direction::Upload => self.directory.join(marker).is_file(),
@@ -202,7 +205,7 @@ impl TransferJob {
     }
 
     /// Returns whether an object is sealed with a key other than its bucket's newest.
-    pub(super) async fn has_earlier_key(
+    pub(super) async fn is_sealed_with_old_key(
         &self,
         object: &ObjectRecord,
     ) -> Result<bool, TransferError> {

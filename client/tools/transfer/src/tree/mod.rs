@@ -169,7 +169,7 @@ impl Transfer {
     }
 
     /// Prepares a change under a prefix. Fails if there is nothing to remove or to restore.
-    pub async fn change(
+    pub async fn change_prefix(
         client: Client,
         remote: RemotePrefix,
         change: PrefixChange,
@@ -214,7 +214,9 @@ impl Transfer {
     async fn start_files(&self, workers: &mut Workers) -> Result<(), TransferError> {
         let job = &self.job;
         match &self.operation {
-            Operation::Copy(direction) => pass::copy(job, workers, *direction, None).await,
+            Operation::Copy(direction) => {
+                pass::copy_all_files(job, workers, *direction, None).await
+            }
             Operation::Sync { direction, delete } => {
                 match direction {
                     Direction::Upload => check_source(&job.directory)?,
@@ -223,7 +225,7 @@ impl Transfer {
                     Direction::Download if !job.dry_run => job.client.check_reviewed().await?,
                     Direction::Download => {}
                 }
-                pass::copy(job, workers, *direction, *delete).await
+                pass::copy_all_files(job, workers, *direction, *delete).await
             }
             Operation::UploadFiles(files) => files.upload(job, workers).await,
             Operation::Change(PrefixChange::Remove { purge }) => {

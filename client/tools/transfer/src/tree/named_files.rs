@@ -8,7 +8,7 @@ use wmall_client::PutOptions;
 
 use super::content::FileStamp;
 use super::job::{TransferJob, Workers};
-use super::unfinished::UnfinishedCheck;
+use super::unfinished::PartialWriteCheck;
 use super::upload;
 use crate::error::{TransferCode, TransferError};
 
@@ -48,7 +48,7 @@ impl NamedFiles {
         job: &Arc<TransferJob>,
         workers: &mut Workers,
     ) -> Result<(), TransferError> {
-        let unfinished = Arc::new(UnfinishedCheck::for_job(job).await?);
+        let unfinished = Arc::new(PartialWriteCheck::for_job(job).await?);
 
         let files: Vec<_> = self
             .0

@@ -20,23 +20,23 @@ pub struct PassResult {
 }
 
 /// Makes one pass over all files. A second task counts them for the progress bar.
-pub(super) async fn copy(
+pub(super) async fn copy_all_files(
     job: &Arc<TransferJob>,
     workers: &mut Workers,
     direction: Direction,
     delete: Option<DeleteLimit>,
 ) -> Result<(), TransferError> {
-    job.check_markers(direction).await?;
+    job.check_required_files(direction).await?;
     let planned = if delete.is_some() {
         Removals::plan(job, direction).await?
     } else {
         Removals::default()
     };
     // Check again, in case the source was unmounted while the removals were planned.
-    job.check_markers(direction).await?;
+    job.check_required_files(direction).await?;
 
     // New files are copied even if too many would be removed.
-    let within_limit = delete.map_or(Ok(()), |limit| planned.check(limit));
+    let within_limit = delete.map_or(Ok(()), |limit| planned.check_within_limit(limit));
     let removals = if within_limit.is_ok() || job.dry_run {
         planned
     } else {
@@ -49,8 +49,8 @@ pub(super) async fn copy(
     }
 
     match direction {
-        Direction::Upload => upload::pass(job, workers, &removals).await?,
-        Direction::Download => download::pass(job, workers, &removals).await?,
+        Direction::Upload => upload::upload_directory(job, workers, &removals).await?,
+        Direction::Download => download::download_directory(job, workers, &removals).await?,
     }
     within_limit
 }

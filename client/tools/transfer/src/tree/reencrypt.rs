@@ -68,7 +68,7 @@ impl ReencryptPass {
         self.key_ids.last().copied().unwrap_or_default()
     }
 
-    fn count(&self, id: [u8; 8], add: impl FnOnce(&mut KeyUse)) {
+    fn count_key_use(&self, id: [u8; 8], add: impl FnOnce(&mut KeyUse)) {
         let key = if self.key_ids.contains(&id) {
             to_hex(&id)
         } else {
@@ -92,7 +92,7 @@ impl ReencryptPass {
     ) -> Result<FileOutcome, TransferError> {
         let id = self.job.client.key_id(file).await?;
         if id == self.current_key_id() || self.job.dry_run {
-            self.count(id, |key| key.objects += 1);
+            self.count_key_use(id, |key| key.objects += 1);
             return Ok(FileOutcome::Unchanged);
         }
 
@@ -103,7 +103,7 @@ impl ReencryptPass {
                 .hint("if another copy of the keyring has the key, add it with `wmall seal restore --from`")),
         };
 
-        self.count(
+        self.count_key_use(
             if moved.is_ok() {
                 self.current_key_id()
             } else {
@@ -132,7 +132,7 @@ impl ReencryptPass {
         self.kept_versions
             .fetch_add((is_kept && id != self.current_key_id()).into(), Relaxed);
         if id == self.current_key_id() || is_kept || !self.purges || !self.key_ids.contains(&id) {
-            self.count(id, |key| key.removed_versions += 1);
+            self.count_key_use(id, |key| key.removed_versions += 1);
             return Ok(FileOutcome::Unchanged);
         }
 

@@ -15,12 +15,12 @@ use super::walk::LocalEntry;
 use crate::error::TransferError;
 
 /// Number of removals that the default limit always allows.
-const MIN_DEFAULT_LIMIT: u64 = 10;
+const MIN_DEFAULT_DELETE_LIMIT: u64 = 10;
 
 /// The maximum number of files that one pass may remove.
 #[derive(Debug, Clone, Copy)]
 pub enum DeleteLimit {
-    /// Half of the destination's files, but at least `MIN_DEFAULT_LIMIT`.
+    /// Half of the destination's files, but at least `MIN_DEFAULT_DELETE_LIMIT`.
     Default,
     Files(u64),
     Percent(u64),
@@ -42,7 +42,7 @@ impl DeleteLimit {
 
     fn max_removals(self, total: u64) -> u64 {
         match self {
-            Self::Default => MIN_DEFAULT_LIMIT.max(total / 2),
+            Self::Default => MIN_DEFAULT_DELETE_LIMIT.max(total / 2),
             Self::Files(count) => count,
             Self::Percent(percent) => total * percent / 100,
         }
@@ -109,7 +109,7 @@ impl Removals {
         Ok(plan)
     }
 
-    pub(super) fn check(&self, limit: DeleteLimit) -> Result<(), TransferError> {
+    pub(super) fn check_within_limit(&self, limit: DeleteLimit) -> Result<(), TransferError> {
         let count = self.names.len() as u64;
         let allowed = limit.max_removals(self.total);
         if count <= allowed {

@@ -14,7 +14,7 @@ use crate::error::{TransferCode, TransferError};
 
 /// Maximum number of failed files, and of skipped files, that a summary lists. The observer gets
 /// the others as they occur.
-const MAX_LISTED: usize = 1000;
+const MAX_LISTED_FILES: usize = 1000;
 /// Number of consecutive files that may fail because of the cluster before the command gives up.
 const MAX_CLUSTER_FAILURES: u32 = 100;
 
@@ -157,7 +157,7 @@ impl PassReport {
     }
 
     /// Returns the progress callback for one file.
-    pub(super) fn meter(self: &Arc<Self>) -> Progress {
+    pub(super) fn progress_callback(self: &Arc<Self>) -> Progress {
         let report = self.clone();
         let reached = AtomicU64::new(0);
         Arc::new(move |bytes| {
@@ -232,7 +232,7 @@ impl PassReport {
         state.cluster_failures = 0;
         if let Some(changes) = &mut state.plan {
             changes.push(PlannedChange { action, name });
-            if changes.len() >= MAX_LISTED
+            if changes.len() >= MAX_LISTED_FILES
                 && let Err(failure) = self.flush_changes(changes)
             {
                 state.fatal = Some(failure);
@@ -241,7 +241,7 @@ impl PassReport {
     }
 
     fn list_problem(&self, listed: &mut Vec<FileProblem>, problem: FileProblem) {
-        if listed.len() < MAX_LISTED {
+        if listed.len() < MAX_LISTED_FILES {
             listed.push(problem)
         } else {
             self.observer.problem_overflowed(&problem)
@@ -276,7 +276,7 @@ impl PassReport {
     }
 
     /// Fails if the pass should not start any more files.
-    pub(super) fn check(&self) -> Result<(), TransferError> {
+    pub(super) fn check_no_fatal_error(&self) -> Result<(), TransferError> {
         self.state().fatal.clone().map_or(Ok(()), Err)
     }
 

@@ -15,10 +15,10 @@ use super::report::FileOutcome;
 use crate::error::TransferError;
 
 /// Default of `--min-age` for `--watch` in a bucket with retention.
-const RETAINED_MIN_AGE: Duration = Duration::from_secs(600);
+const DEFAULT_MIN_AGE_WITH_RETENTION: Duration = Duration::from_secs(600);
 
 /// The checks with which one pass avoids uploading partly written files.
-pub(super) struct UnfinishedCheck {
+pub(super) struct PartialWriteCheck {
     min_age: Duration,
     pub(super) is_retained: bool,
     checks_writers: bool,
@@ -27,7 +27,7 @@ pub(super) struct UnfinishedCheck {
 }
 
 /// Returns the files that are open for writing, in the processes that this user can inspect.
-fn open_for_writing() -> HashSet<PathBuf> {
+fn files_open_for_writing() -> HashSet<PathBuf> {
     let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
     let descriptors = list("/proc".into()).flat_map(|process| list(process.path().join("fd")));
     let writable = descriptors.filter(|link| {
@@ -39,11 +39,11 @@ fn open_for_writing() -> HashSet<PathBuf> {
         .collect()
 }
 
-impl UnfinishedCheck {
+impl PartialWriteCheck {
     pub(super) async fn for_job(job: &TransferJob) -> Result<Self, TransferError> {
         let is_retained = job.client.is_protected(&job.remote.bucket).await?;
         let default = if is_retained && job.match_cache.is_some() {
-            RETAINED_MIN_AGE
+            DEFAULT_MIN_AGE_WITH_RETENTION
         } else {
             Duration::ZERO
         };
@@ -78,7 +78,7 @@ impl UnfinishedCheck {
             .is_none_or(|(at, _)| stamp.age() <= at.elapsed())
         {
             *open_files = job
-                .blocking(|| Ok((std::time::Instant::now(), open_for_writing())))
+                .blocking(|| Ok((std::time::Instant::now(), files_open_for_writing())))
                 .await
                 .ok();
         }

@@ -15,21 +15,21 @@ use super::content::{self, FileStamp};
 use super::job::{MAX_SMALL_FILE_BYTES, TransferJob, Workers};
 use super::removals::Removals;
 use super::report::FileOutcome;
-use super::unfinished::UnfinishedCheck;
+use super::unfinished::PartialWriteCheck;
 use super::walk::LocalEntry;
 use crate::error::TransferError;
 
 /// Number of attempts for a file that keeps changing.
-const ATTEMPTS: u32 = 3;
+const MAX_ATTEMPTS_FOR_CHANGING_FILE: u32 = 3;
 
 /// Uploads the new and changed files. The objects in `removals` are removed only afterwards, so
 /// that a renamed file is never absent under both names.
-pub(super) async fn pass(
+pub(super) async fn upload_directory(
     job: &Arc<TransferJob>,
     workers: &mut Workers,
     removals: &Removals,
 ) -> Result<(), TransferError> {
-    let unfinished = Arc::new(UnfinishedCheck::for_job(job).await?);
+    let unfinished = Arc::new(PartialWriteCheck::for_job(job).await?);
     let mut comparison = Comparison::new(job);
     while let Some(EntryPair {
         name,
@@ -115,7 +115,7 @@ pub(super) async fn remove(
 /// Uploads one file, unless its object is up to date.
 async fn upload_if_changed(
     job: Arc<TransferJob>,
-    unfinished: Arc<UnfinishedCheck>,
+    unfinished: Arc<PartialWriteCheck>,
     name: String,
     stamp: FileStamp,
     remote: Option<ObjectRecord>,
@@ -125,7 +125,7 @@ async fn upload_if_changed(
     if let Some(object) = &remote {
         let renews_key = job.renews_key && !unfinished.is_retained;
         if job.matches_object(&name, stamp, object).await?
-            && !(renews_key && job.has_earlier_key(object).await?)
+            && !(renews_key && job.is_sealed_with_old_key(object).await?)
         {
             return Ok(FileOutcome::Unchanged);
         }
@@ -163,12 +163,12 @@ async fn upload_if_changed(
 /// Uploads one file, whose attributes were `stamp` when it was listed. Retries if it changes meanwhile.
 pub(super) async fn upload(
     job: &TransferJob,
-    unfinished: &UnfinishedCheck,
+    unfinished: &PartialWriteCheck,
     path: PathBuf,
     mut stamp: FileStamp,
     options: PutOptions,
 ) -> Result<FileOutcome, TransferError> {
-    let mut attempts = 1..ATTEMPTS;
+    let mut attempts = 1..MAX_ATTEMPTS_FOR_CHANGING_FILE;
     loop {
         if let Some(outcome) = unfinished.check(job, &path, stamp).await {
             return outcome;

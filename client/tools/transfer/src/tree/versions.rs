@@ -18,7 +18,7 @@ pub const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
 /// Returns a number that sorts removed versions by when they were removed. Without versioning, that
 /// is the version number. With versioning, the version number is the time of the write, so the time
 /// of removal in microseconds is used instead.
-fn removal_number(entry: &TrashEntry) -> u64 {
+fn removal_sort_key(entry: &TrashEntry) -> u64 {
     if entry.record.due_ms == KEPT_MS {
         entry.record.removed_ms * 1000
     } else {
@@ -57,7 +57,7 @@ impl<'a> RemovedVersions<'a> {
             self.after = page.last().map(|last| (last.name.clone(), last.version));
             self.more = more && self.after.is_some();
             self.page.extend(page.into_iter().filter(|entry| {
-                self.range.contains(&entry.version) || self.range.contains(&removal_number(entry))
+                self.range.contains(&entry.version) || self.range.contains(&removal_sort_key(entry))
             }));
         }
 
@@ -204,8 +204,8 @@ pub(super) async fn undo_command(
     let mut last = None;
     while let Some((name, entry)) = versions.next_newest().await? {
         if report.has_trashed(&name) {
-            first = first.min(removal_number(&entry));
-            last = last.max(Some(removal_number(&entry)));
+            first = first.min(removal_sort_key(&entry));
+            last = last.max(Some(removal_sort_key(&entry)));
         }
     }
 

@@ -30,7 +30,7 @@ pub(super) struct DirectoryWalk<'a> {
     pending: Vec<(String, bool)>,
 }
 
-fn identity(directory: &Path) -> Option<(u64, u64)> {
+fn device_and_inode(directory: &Path) -> Option<(u64, u64)> {
     std::fs::metadata(directory)
         .ok()
         .map(|metadata| (metadata.dev(), metadata.ino()))
@@ -40,7 +40,7 @@ impl<'a> DirectoryWalk<'a> {
     pub(super) fn new(root: &'a Path, filter: &'a PathFilter) -> Self {
         Self {
             root,
-            identity: identity(root),
+            identity: device_and_inode(root),
             filter,
             pending: vec![(String::new(), true)],
         }
@@ -111,7 +111,7 @@ impl Iterator for DirectoryWalk<'_> {
             // Without this check, a directory that was unmounted or renamed would look as if its files were deleted.
             if !matches!(visited, Ok(Some(_)))
                 && self.identity.is_some()
-                && identity(self.root) != self.identity
+                && device_and_inode(self.root) != self.identity
             {
                 self.pending.clear();
                 let reason = "the directory was moved or unmounted while it was being read";

@@ -23,15 +23,15 @@ use self::relay::Relay;
 use crate::error::{PageError, Result, denied, invalid, not_found, unavailable};
 use crate::http::Request;
 use crate::pages::mall::storefront;
-use crate::pages::path::parsed;
+use crate::pages::path::parse_segment;
 use crate::sign_in::{CookieSigner, random_token};
 use crate::site::Site;
 
-const CHALLENGE_MS: u64 = 60_000;
+const CHALLENGE_LIFETIME_MS: u64 = 60_000;
 /// The lifetime of a session, which limits how long a replaced key keeps read access. The app signs
 /// in again automatically.
-const SESSION_MS: u64 = 5 * 60_000;
-const MAX_BODY: usize = 128 << 10;
+const SESSION_LIFETIME_MS: u64 = 5 * 60_000;
+const MAX_BODY_BYTES: usize = 128 << 10;
 
 pub(crate) struct App {
     /// The explorer's URLs. A sign-in challenge includes the URL that the client used, and is
@@ -120,7 +120,7 @@ impl App {
         }
 
         Ok(
-            json!({ "token": self.seal.sign("session", &account.to_string(), now_ms() + SESSION_MS) }),
+            json!({ "token": self.seal.sign("session", &account.to_string(), now_ms() + SESSION_LIFETIME_MS) }),
         )
     }
 
@@ -135,7 +135,7 @@ impl App {
         let buyer = self
             .session_account(request)?
             .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
-        let bytes = request.body(MAX_BODY).await?;
+        let bytes = request.body(MAX_BODY_BYTES).await?;
 
         let found: Option<WholeOrder> = site
             .chain
@@ -187,7 +187,8 @@ impl App {
             let caller = self
                 .session_account(request)?
                 .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
-            let call = serde_json::from_slice(&request.body(MAX_BODY).await?).map_err(invalid)?;
+            let call =
+                serde_json::from_slice(&request.body(MAX_BODY_BYTES).await?).map_err(invalid)?;
             service.serve(caller, call).await
         } else {
             service.check().await.map(|()| Value::Null)
@@ -212,13 +213,13 @@ impl App {
                     "has_store": site.store.is_some(),
                     "has_mail": self.mail.get().is_some(),
                     "time_ms": now_ms(),
-                    "ticket": self.seal.sign("challenge", &nonce, now_ms() + CHALLENGE_MS),
+                    "ticket": self.seal.sign("challenge", &nonce, now_ms() + CHALLENGE_LIFETIME_MS),
                     "nonce": nonce,
                 }))
             }
             (false, ["descriptions", id]) => {
-                let visit = site.visit(None, false).await?;
-                let file = storefront::offer(&visit, parsed(id)?)
+                let visit = site.start_visit(None, false).await?;
+                let file = storefront::fetch_offer(&visit, parse_segment(id)?)
                     .await?
                     .product
                     .details
@@ -232,20 +233,24 @@ impl App {
                 ))
             }
             (false, ["together", id]) => {
-                let offer = storefront::offer(&site.visit(None, false).await?, parsed(id)?).await?;
+                let offer = storefront::fetch_offer(
+                    &site.start_visit(None, false).await?,
+                    parse_segment(id)?,
+                )
+                .await?;
                 Ok(json!(site.bought_together(&offer.product).await))
             }
             (true, ["session"]) => self.sign_in(site, request).await,
             (true, ["addresses", order]) => {
-                self.put_or_delete_address(site, request, parsed(order)?)
+                self.put_or_delete_address(site, request, parse_segment(order)?)
                     .await
             }
             (true, ["rpc", index]) => {
-                let call = request.body(MAX_BODY).await?;
+                let call = request.body(MAX_BODY_BYTES).await?;
                 self.relay
                     .call(
                         &site.chain,
-                        parsed(index)?,
+                        parse_segment(index)?,
                         self.session_account(request)?,
                         &call,
                     )

@@ -14,7 +14,7 @@ use wmall_ledger::AccountId;
 use crate::error::{Result, invalid, not_found, unavailable};
 
 /// The methods that the SDK calls.
-const METHODS: [&str; 16] = [
+const RELAYED_METHODS: [&str; 16] = [
     "moduleParameters",
     "status",
     "genesis",
@@ -88,7 +88,7 @@ impl Relay {
         } = serde_json::from_slice(body).map_err(invalid)?;
         if !method
             .strip_prefix("chain_")
-            .is_some_and(|name| METHODS.contains(&name))
+            .is_some_and(|name| RELAYED_METHODS.contains(&name))
         {
             return Err(invalid("the explorer does not relay this method"));
         }

@@ -12,7 +12,7 @@ use wmall_pages::{Block, Document, Field};
 
 use super::asset::value_of_points;
 use super::history;
-use super::path::ROWS;
+use super::path::ROWS_PER_PAGE;
 use crate::cells::{self, account_path};
 use crate::error::Result;
 use crate::http::Params;
@@ -48,8 +48,8 @@ pub(crate) async fn balances(
     for (at, holding) in view.holdings.iter().enumerate() {
         let asset = AssetId(holding.asset);
         let worth = match names.program_of(asset).filter(|_| at < MAX_VALUED_BALANCES) {
-            _ if names.point() == Some(asset) => Some(holding.balance),
-            _ if names.wmall() == Some(asset) => {
+            _ if names.point_asset_id() == Some(asset) => Some(holding.balance),
+            _ if names.wmall_asset_id() == Some(asset) => {
                 let book: Book = visit.query(queries::OrderBook { asset }).await?;
                 book.auctions.last().and_then(|last| {
                     Price::new(last.price, WMALL_DECIMALS, BPS).proceeds(holding.balance)
@@ -99,7 +99,11 @@ pub(crate) async fn balances(
 }
 
 /// Returns the table of an account's newest transactions.
-pub(crate) async fn recent(visit: &Visit<'_>, account: AccountId, rows: u32) -> Result<Vec<Block>> {
+pub(crate) async fn recent_transactions_table(
+    visit: &Visit<'_>,
+    account: AccountId,
+    rows: u32,
+) -> Result<Vec<Block>> {
     Ok(
         history::table(visit, account, ActivityFilter::default(), rows)
             .await?
@@ -108,7 +112,7 @@ pub(crate) async fn recent(visit: &Visit<'_>, account: AccountId, rows: u32) -> 
 }
 
 /// Returns the labels and paths of a merchant's pages. Any other account has none.
-pub(super) fn tabs(visit: &Visit<'_>, account: &AccountId) -> Vec<(&'static str, String)> {
+pub(super) fn merchant_tabs(visit: &Visit<'_>, account: &AccountId) -> Vec<(&'static str, String)> {
     let Some(program) = visit.names.programs.get(account) else {
         return Vec::new();
     };
@@ -138,15 +142,15 @@ pub(super) async fn page(
     account: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    visit.require(Audience::Account(account))?;
+    visit.require_audience(Audience::Account(account))?;
 
     let balances = balances(visit, account, query).await?;
     let path = account_path(&account);
     let (table, next) = history::table(
         visit,
         account,
-        history::filter(visit, query).await?,
-        ROWS as u32,
+        history::parse_activity_filter(visit, query).await?,
+        ROWS_PER_PAGE as u32,
     )
     .await?;
 
@@ -199,7 +203,7 @@ pub(super) async fn page(
             .name(&account)
             .map_or("Account".into(), |name| tr!("Account of {}", name)),
     )
-    .tabs(tabs(visit, &account))
+    .tabs(merchant_tabs(visit, &account))
     .section("", [Block::Facts(facts)])
     .section("Balances", balances.blocks)
     .section("History", history))

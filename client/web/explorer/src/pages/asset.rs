@@ -13,9 +13,9 @@ use wmall_ledger::{AccountId, Receipt, decode};
 use wmall_pages::{Block, Cell, Document, Plot, Shape, show_time};
 use wmall_runtime::clock::now_ms;
 
-use super::path::paged;
-use crate::cells::{self, badge, name_of, none};
-use crate::error::{Result, not_found, sentence};
+use super::path::paginate;
+use crate::cells::{self, badge, none, variant_label};
+use crate::error::{Result, not_found, translate_as_sentence};
 use crate::http::Params;
 use crate::language::{tr, word};
 use crate::names::Asset;
@@ -40,7 +40,7 @@ pub(super) struct MerchantPosition {
 }
 
 impl MerchantPosition {
-    pub(super) async fn of(visit: &Visit<'_>, program: &Program) -> Result<Self> {
+    pub(super) async fn load(visit: &Visit<'_>, program: &Program) -> Result<Self> {
         let rate: Option<Rate> = visit
             .query(queries::Rate {
                 merchant: program.merchant,
@@ -66,20 +66,20 @@ impl MerchantPosition {
         })
     }
 
-    pub(super) fn price(&self) -> Cell {
+    pub(super) fn rate_cell(&self) -> Cell {
         self.rate
             .as_ref()
             .map_or_else(none, |rate| price_cell(rate.at(now_ms()).price))
     }
 
-    pub(super) fn balance(&self) -> Cell {
+    pub(super) fn deposit_cell(&self) -> Cell {
         self.deposit
             .as_ref()
             .map_or_else(none, |deposit| cells::point(deposit.open.closing))
     }
 
     /// The deposit as a share of the outstanding points' value. JSON has it in basis points.
-    pub(super) fn coverage(&self) -> Cell {
+    pub(super) fn coverage_cell(&self) -> Cell {
         let Some((deposit, liability)) = self
             .deposit
             .as_ref()
@@ -111,7 +111,7 @@ impl MerchantPosition {
             .filter(|_| obstacle.is_none());
 
         let all = [
-            obstacle.map(|code| sentence(&wmall_chain_runtime::explain(code))),
+            obstacle.map(|code| translate_as_sentence(&wmall_chain_runtime::explain(code))),
             due.map(|by| {
                 tr!(
                     "The deposit is below its requirement, and must be covered by {} UTC.",
@@ -127,12 +127,16 @@ impl MerchantPosition {
 pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let names = &visit.names;
     let mut rows = Vec::new();
-    let (assets, links) = paged(names.assets.values(), "/assets", query)?;
+    let (assets, links) = paginate(names.assets.values(), "/assets", query)?;
     for asset in assets {
         let market = match names.program_of(asset.id) {
-            Some(program) => MerchantPosition::of(visit, program)
-                .await
-                .map(|market| [market.price(), market.balance(), market.coverage()])?,
+            Some(program) => MerchantPosition::load(visit, program).await.map(|market| {
+                [
+                    market.rate_cell(),
+                    market.deposit_cell(),
+                    market.coverage_cell(),
+                ]
+            })?,
             None => [none(), none(), none()],
         };
         let [rate, deposit, coverage] = market;
@@ -224,7 +228,7 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     ])
 }
 
-fn with_backing(visit: &Visit<'_>, page: Document, backing: &Backing) -> Document {
+fn add_backing_sections(visit: &Visit<'_>, page: Document, backing: &Backing) -> Document {
     let names = &visit.names;
     let gateways = backing.gateways.iter().map(|gateway| {
         let proof = cells::link(
@@ -246,11 +250,11 @@ fn with_backing(visit: &Visit<'_>, page: Document, backing: &Backing) -> Documen
         gateways,
     );
     page.section("Backed by money", [money])
-        .section("Backed by the basket", [basket(visit)])
+        .section("Backed by the basket", [basket_table(visit)])
 }
 
 /// Returns the table of the merchants' points that back POINT.
-pub(super) fn basket(visit: &Visit<'_>) -> Block {
+pub(super) fn basket_table(visit: &Visit<'_>) -> Block {
     let rows = visit
         .names
         .backing
@@ -291,7 +295,7 @@ pub(super) fn basket(visit: &Visit<'_>) -> Block {
 pub(super) fn find<'a>(visit: &'a Visit<'_>, name: &str) -> Result<&'a Asset> {
     visit
         .names
-        .find(name)
+        .find_asset(name)
         .ok_or_else(|| not_found("there is no such asset"))
 }
 
@@ -350,16 +354,16 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
                 Block::Links(links),
             ],
         );
-        return Ok(backing
-            .into_iter()
-            .fold(page, |page, backing| with_backing(visit, page, backing)));
+        return Ok(backing.into_iter().fold(page, |page, backing| {
+            add_backing_sections(visit, page, backing)
+        }));
     };
 
-    let market = MerchantPosition::of(visit, program).await?;
+    let market = MerchantPosition::load(visit, program).await?;
     figures.extend([
-        ("rate", market.price()),
-        ("deposit", market.balance()),
-        ("coverage", market.coverage()),
+        ("rate", market.rate_cell()),
+        ("deposit", market.deposit_cell()),
+        ("coverage", market.coverage_cell()),
     ]);
     facts.push(("issuer_address", cells::id(program.merchant.address())));
     facts.push((
@@ -380,7 +384,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
     );
     if let Some(rate) = &market.rate {
         facts.extend([
-            ("fee_mode", Cell::text(name_of(rate.mode))),
+            ("fee_mode", Cell::text(variant_label(rate.mode))),
             ("rate_valid_until", cells::time(rate.at(now_ms()).until_ms)),
         ]);
     }
@@ -407,7 +411,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
 }
 
 pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Result<Document> {
-    visit.require(Audience::Auditors)?;
+    visit.require_audience(Audience::Auditors)?;
 
     let asset = find(visit, name)?;
     let key = visit.names.symbol_or_id(asset.id);
@@ -426,7 +430,7 @@ pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Re
     let amount = |units| visit.names.amount_cell(asset.id, units);
     let rows = page.holders.iter().map(|holder| {
         [
-            visit.account(&AccountId(holder.account.0)),
+            visit.account_link(&AccountId(holder.account.0)),
             amount(holder.balance),
         ]
     });

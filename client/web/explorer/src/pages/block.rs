@@ -13,12 +13,12 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_proto::chunk::PieceState;
 use wmall_rbft::{ChainId, Sequence};
 
-use super::path::paged;
+use super::path::paginate;
 use crate::cells::{self, badge, count};
 use crate::error::Result;
 use crate::http::Params;
 use crate::language::tr;
-use crate::names::{grouped, short};
+use crate::names::{format_with_separators, shorten_id};
 use crate::site::Visit;
 use crate::words;
 
@@ -26,13 +26,13 @@ use crate::words;
 const MAX_LISTED_CHUNKS: usize = 64;
 /// Number of transactions up to which a page fetches the whole block. Fetching a larger block over
 /// a slow link could make the page time out.
-const SMALL_BLOCK: usize = 2_000;
+const MAX_TRANSACTIONS_FOR_FULL_FETCH: usize = 2_000;
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type BlockContents = BTreeMap<TransactionId, (Receipt, Option<Transaction>)>;
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-pub(super) fn stage(is_final: bool) -> Cell {
+pub(super) fn finality_badge(is_final: bool) -> Cell {
     if is_final {
         badge("final", "stable")
     } else {
@@ -135,7 +135,7 @@ async fn locate_in_archive(
 }
 
 /// Describes where the store keeps a block, or explains why the location is unknown.
-async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
+async fn describe_archive_location(visit: &Visit<'_>, height: u64) -> Vec<Block> {
     let genesis = visit.site.chain.genesis();
     match &visit.site.store {
         _ if genesis.archive.is_none() => {
@@ -166,7 +166,7 @@ async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
 
 /// Returns a final block's receipts with their transactions. Returns `None` if the block cannot be
 /// fetched, as when the RPC token has a restricted role.
-async fn contents(visit: &Visit<'_>, height: u64) -> Option<BlockContents> {
+async fn fetch_block_contents(visit: &Visit<'_>, height: u64) -> Option<BlockContents> {
     let block = decode::<wmall_archive::FinalBlock>(&visit.rpc.block_proof(height).await.ok()?.0)
         .ok()?
         .block;
@@ -186,7 +186,7 @@ async fn contents(visit: &Visit<'_>, height: u64) -> Option<BlockContents> {
     )
 }
 
-/// Like [`contents`], for the given transactions only. Returns `None` if the validator has pruned
+/// Like [`fetch_block_contents`], for the given transactions only. Returns `None` if the validator has pruned
 /// any of them from its index.
 async fn contents_by_id(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<BlockContents> {
     let fetch = |id: TransactionId| async move {
@@ -210,7 +210,7 @@ async fn contents_by_id(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<Bloc
 }
 
 /// Returns the id and the summary of some transactions of a block, as far as the caller may see them.
-pub(super) async fn summaries(
+pub(super) async fn transaction_summary_rows(
     visit: &Visit<'_>,
     block: &BlockView,
     ids: Vec<TransactionId>,
@@ -218,9 +218,9 @@ pub(super) async fn summaries(
     let height = block.height;
     let contents = match block.transactions.len() {
         _ if ids.is_empty() => None,
-        ..=SMALL_BLOCK => contents(visit, height).await,
+        ..=MAX_TRANSACTIONS_FOR_FULL_FETCH => fetch_block_contents(visit, height).await,
         _ => match contents_by_id(visit, &ids).await {
-            None => contents(visit, height).await,
+            None => fetch_block_contents(visit, height).await,
             found => found,
         },
     };
@@ -236,14 +236,16 @@ pub(super) async fn summaries(
         let text = match (visit.viewer.sight(unsigned, Some(receipt)), unsigned) {
             (Sight::Nothing, _) => {
                 return [
-                    Cell::new(short(&id.to_string()), id.to_string()).class("id"),
+                    Cell::new(shorten_id(&id.to_string()), id.to_string()).class("id"),
                     Cell::new(tr!("Private"), serde_json::Value::Null),
                 ];
             }
-            (Sight::OwnPart, _) => words::effects(&visit.names, &visit.viewer.own_part(receipt)),
-            (Sight::Whole, None) => words::effects(&visit.names, receipt),
+            (Sight::OwnPart, _) => {
+                words::describe_effects(&visit.names, &visit.viewer.own_part(receipt))
+            }
+            (Sight::Whole, None) => words::describe_effects(&visit.names, receipt),
             (Sight::Whole, Some(unsigned)) => {
-                words::action(&visit.names, &unsigned.body, Some(receipt))
+                words::describe_action(&visit.names, &unsigned.body, Some(receipt))
             }
         };
         [cells::transaction(id), cells::words(text)]
@@ -255,12 +257,12 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
     let block = visit.rpc.block(Some(height)).await?;
     let path = format!("/blocks/{height}");
 
-    let (ids, links) = paged(
+    let (ids, links) = paginate(
         block.transactions.iter().map(|id| TransactionId(id.0)),
         &path,
         query,
     )?;
-    let rows = summaries(visit, &block, ids).await;
+    let rows = transaction_summary_rows(visit, &block, ids).await;
     let table = Block::table(
         ("transactions", "This block has no transactions."),
         ["id", "summary"],
@@ -269,7 +271,7 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
 
     let facts = vec![
         ("height", count(height)),
-        ("stage", stage(block.is_final)),
+        ("stage", finality_badge(block.is_final)),
         ("time", cells::time(block.time_ms)),
         ("epoch", count(block.epoch)),
         ("hash", cells::id(block.hash)),
@@ -284,14 +286,19 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
             .then(|| ("proof_file", format!("{path}/proof"))),
     ];
 
-    Ok(Document::new(tr!("Block {}", grouped(height, 0)))
-        .section(
-            "",
-            [
-                Block::Facts(facts),
-                Block::Links(related.into_iter().flatten().collect()),
-            ],
-        )
-        .section("Transactions", [table, links])
-        .section("Place in the store", in_store(visit, height).await))
+    Ok(
+        Document::new(tr!("Block {}", format_with_separators(height, 0)))
+            .section(
+                "",
+                [
+                    Block::Facts(facts),
+                    Block::Links(related.into_iter().flatten().collect()),
+                ],
+            )
+            .section("Transactions", [table, links])
+            .section(
+                "Place in the store",
+                describe_archive_location(visit, height).await,
+            ),
+    )
 }

@@ -7,13 +7,13 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_proto::health::span;
 use wmall_runtime::clock::now_ms;
 
-use super::block::{stage, summaries};
-use super::path::ROWS;
+use super::block::{finality_badge, transaction_summary_rows};
+use super::path::ROWS_PER_PAGE;
 use crate::cells::{self, badge, count, none};
 use crate::error::Result;
 use crate::http::Params;
 use crate::language::{fill, tr};
-use crate::names::short;
+use crate::names::shorten_id;
 use crate::site::Visit;
 
 const RECENT_ROWS: usize = 8;
@@ -51,14 +51,14 @@ fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
         let block = &run[0];
         first = run[run.len() - 1].height;
         let hash = match run.len() {
-            1 => Cell::new(short(&block.hash.to_string()), block.hash.to_string()).class("id"),
+            1 => Cell::new(shorten_id(&block.hash.to_string()), block.hash.to_string()).class("id"),
             count => Cell::text(tr!("{} empty blocks", count)),
         };
         [
             cells::block(block.height),
             cells::time(block.time_ms),
             hash,
-            stage(block.is_final),
+            finality_badge(block.is_final),
             count(block.transactions.len() as u64),
         ]
     }));
@@ -73,7 +73,7 @@ fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
 
 /// Adds the table of blocks. The HTML folds consecutive empty blocks into one row; the JSON lists
 /// every block.
-fn with_blocks(page: Document, title: &str, all: &[BlockView], rows: usize) -> Document {
+fn add_blocks_section(page: Document, title: &str, all: &[BlockView], rows: usize) -> Document {
     let folded =
         all.chunk_by(|one, other| one.transactions.is_empty() && other.transactions.is_empty());
     table(all.chunks(1).take(rows)).into_iter().fold(
@@ -91,7 +91,9 @@ async fn recent_transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
             .rev()
             .take(RECENT_ROWS - rows.len())
             .map(|id| TransactionId(id.0));
-        let found = summaries(visit, block, ids.collect()).await.into_iter();
+        let found = transaction_summary_rows(visit, block, ids.collect())
+            .await
+            .into_iter();
         rows.extend(found.map(|[id, summary]| {
             [
                 id,
@@ -139,7 +141,7 @@ fn validator_row((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
     ]
 }
 
-pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
+pub(super) async fn overview_page(visit: &Visit<'_>) -> Result<Document> {
     let status = &visit.status;
     let age = now_ms().saturating_sub(status.block_time_ms);
     let age = span(age);
@@ -212,7 +214,7 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
             [recent_transactions(visit, &blocks).await],
         );
     Ok(
-        with_blocks(page, "Recent blocks", &blocks, RECENT_ROWS)
+        add_blocks_section(page, "Recent blocks", &blocks, RECENT_ROWS)
             .section("Validators", [validators]),
     )
 }
@@ -223,10 +225,10 @@ pub(super) async fn blocks(visit: &Visit<'_>, query: &Params) -> Result<Document
         .unwrap_or(u64::MAX)
         .saturating_sub(1)
         .min(visit.status.height);
-    Ok(with_blocks(
+    Ok(add_blocks_section(
         Document::new("Blocks"),
         "",
-        &newest_blocks(visit, last, ROWS).await?,
-        ROWS,
+        &newest_blocks(visit, last, ROWS_PER_PAGE).await?,
+        ROWS_PER_PAGE,
     ))
 }

@@ -12,7 +12,7 @@ use crate::http::Params;
 use crate::language::tr;
 use crate::site::Visit;
 
-const ROWS: usize = 50;
+const ROWS_PER_PAGE: usize = 50;
 
 fn state_badge(contract: &Contract) -> Cell {
     badge(
@@ -31,11 +31,11 @@ async fn contracts_from(visit: &Visit<'_>, id: u32) -> Result<Vec<Contract>> {
 
 pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let all = contracts_from(visit, query.optional("from")?.unwrap_or(0)).await?;
-    let rows = all.iter().take(ROWS).map(|one| {
+    let rows = all.iter().take(ROWS_PER_PAGE).map(|one| {
         [
             Cell::new(one.id, one.id),
             cells::words(&one.name).link(format!("/contracts/{}", one.id)),
-            visit.account(&one.owner),
+            visit.account_link(&one.owner),
             state_badge(one),
         ]
     });
@@ -46,7 +46,7 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         rows,
     );
     let next = all
-        .get(ROWS)
+        .get(ROWS_PER_PAGE)
         .map(|one| ("next", format!("/contracts?from={}", one.id)));
     Ok(Document::new("Contracts").section("", [table, Block::Links(Vec::from_iter(next))]))
 }
@@ -60,7 +60,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
 
     let facts = Block::Facts(vec![
         ("state", state_badge(&contract)),
-        ("owner", visit.account(&contract.owner)),
+        ("owner", visit.account_link(&contract.owner)),
         ("account", cells::id(account_of(id).address())),
         ("code_hash", cells::id(Hex(contract.code))),
         (
@@ -68,7 +68,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
             Cell::new(contract.methods.join(", "), contract.methods.clone()).class("words"),
         ),
     ]);
-    let call = visit.forms(
+    let call = visit.form_links(
         if contract.is_enabled {
             &["call_contract"]
         } else {
@@ -99,14 +99,14 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
 
     let rows = slots
         .iter()
-        .take(ROWS)
+        .take(ROWS_PER_PAGE)
         .map(|slot| [cells::words(&slot.key), cells::words(&slot.value)]);
-    let next = (slots.len() > ROWS).then(|| {
+    let next = (slots.len() > ROWS_PER_PAGE).then(|| {
         (
             "next",
             format!(
                 "/contracts/{id}?after={}",
-                data_encoding::HEXLOWER.encode(slots[ROWS - 1].key.as_bytes())
+                data_encoding::HEXLOWER.encode(slots[ROWS_PER_PAGE - 1].key.as_bytes())
             ),
         )
     });

@@ -9,36 +9,36 @@ use wmall_chain_runtime::settlement::Statement;
 use wmall_ledger::show_key;
 use wmall_pages::{Block, Cell, Document};
 
-use super::asset::basket;
-use super::path::paged;
-use crate::cells::{self, badge, name_of};
+use super::asset::basket_table;
+use super::path::paginate;
+use crate::cells::{self, badge, variant_label};
 use crate::error::Result;
 use crate::http::Params;
 use crate::language::{tr, word};
-use crate::names::grouped;
+use crate::names::format_with_separators;
 use crate::site::Visit;
 
 /// Returns links to the council's forms named in `all`. They are shown only in a wallet whose
 /// account takes part in governance, and never in the explorer.
 fn council_forms(visit: &Visit<'_>, all: &[&'static str]) -> Block {
-    visit.forms(if visit.viewer.governs { all } else { &[] }, "")
+    visit.form_links(if visit.viewer.governs { all } else { &[] }, "")
 }
 
 fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block; 3]> {
     let mut all = Vec::from_iter(visit.names.members.values());
     all.sort_by_key(|member| member.id);
-    let (members, links) = paged(all.into_iter(), path, query)?;
+    let (members, links) = paginate(all.into_iter(), path, query)?;
 
     let rows = members.into_iter().map(|member| {
         let program = visit.names.programs.get(&member.account);
         [
-            visit.account(&member.account),
+            visit.account_link(&member.account),
             Cell::new(
-                Vec::from_iter(member.roles.iter().map(name_of)).join(", "),
+                Vec::from_iter(member.roles.iter().map(variant_label)).join(", "),
                 json!(member.roles),
             ),
             badge(
-                &name_of(member.status),
+                &variant_label(member.status),
                 if member.status == Status::Active {
                     "stable"
                 } else {
@@ -78,7 +78,7 @@ pub(super) async fn members(visit: &Visit<'_>, query: &Params) -> Result<Documen
 }
 
 pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
-    visit.require(Audience::Governance)?;
+    visit.require_audience(Audience::Governance)?;
 
     let (keys, threshold) = visit.site.chain.council().await?;
     let keys = Block::table(
@@ -116,7 +116,8 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
         disputes,
     );
 
-    let number = |value: u64| Cell::new(grouped(value, 0), value.to_string()).class("number");
+    let number =
+        |value: u64| Cell::new(format_with_separators(value, 0), value.to_string()).class("number");
     let parameters = visit
         .rpc
         .module_parameters()
@@ -148,7 +149,10 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
         )
         .section(
             "Basket",
-            [basket(visit), council_forms(visit, &["list_in_basket"])],
+            [
+                basket_table(visit),
+                council_forms(visit, &["list_in_basket"]),
+            ],
         )
         .section(
             "Parameters",

@@ -17,7 +17,7 @@ use crate::{cells, words};
 
 pub(super) const DAY_MS: u64 = 86_400_000;
 /// Maximum number of transactions in an export.
-const MAX_EXPORT: usize = 20_000;
+const MAX_EXPORTED_TRANSACTIONS: usize = 20_000;
 
 /// A transaction in an account's history, reduced to the parts that the caller may see.
 pub(super) struct HistoryRow {
@@ -44,8 +44,8 @@ impl HistoryRow {
         };
 
         let summary = match &unsigned {
-            Some(unsigned) => words::action(&visit.names, &unsigned.body, Some(&receipt)),
-            None => words::effects(&visit.names, &receipt),
+            Some(unsigned) => words::describe_action(&visit.names, &unsigned.body, Some(&receipt)),
+            None => words::describe_effects(&visit.names, &receipt),
         };
         Ok(Self {
             receipt,
@@ -93,12 +93,15 @@ fn day_start_ms(query: &Params, name: &str) -> Result<Option<u64>> {
 }
 
 /// Reads the parameters `asset`, `direction`, `from`, `to` and `before`.
-pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<ActivityFilter> {
+pub(super) async fn parse_activity_filter(
+    visit: &Visit<'_>,
+    query: &Params,
+) -> Result<ActivityFilter> {
     let asset = query.optional::<String>("asset")?;
     let asset = asset.map(|name| {
         visit
             .names
-            .find(&name)
+            .find_asset(&name)
             .map(|asset| asset.id.0)
             .ok_or_else(|| invalid(format!("there is no asset {name:?}")))
     });
@@ -142,7 +145,10 @@ pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<Activity
 
 /// Returns the balance changes of a history entry that match the filter. If none match, returns a
 /// single `None`, so that the entry still gets a row.
-fn changes(entry: &ActivityEntry, filter: &ActivityFilter) -> Vec<Option<ChangeView>> {
+fn matching_balance_changes(
+    entry: &ActivityEntry,
+    filter: &ActivityFilter,
+) -> Vec<Option<ChangeView>> {
     let fits = |change: &&ChangeView| {
         filter.asset.is_none_or(|asset| asset == change.asset)
             && filter
@@ -180,7 +186,10 @@ pub(super) async fn table(
         let HistoryRow {
             receipt, summary, ..
         } = HistoryRow::new(visit, entry)?;
-        for (at, change) in changes(entry, &filter).into_iter().enumerate() {
+        for (at, change) in matching_balance_changes(entry, &filter)
+            .into_iter()
+            .enumerate()
+        {
             let value =
                 serde_json::json!({ "id": receipt.id, "height": entry.height, "summary": summary });
             let first = Cell::new(&summary, value.clone())
@@ -225,10 +234,14 @@ pub(super) async fn table(
 }
 
 /// Exports the selected entries, oldest first. Fails rather than returning a partial export.
-pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Reply> {
-    visit.require(Audience::Account(account))?;
+pub(super) async fn export_csv(
+    visit: &Visit<'_>,
+    account: AccountId,
+    query: &Params,
+) -> Result<Reply> {
+    visit.require_audience(Audience::Account(account))?;
 
-    let mut filter = filter(visit, query).await?;
+    let mut filter = parse_activity_filter(visit, query).await?;
     let names = &visit.names;
     let mut rows = Vec::new();
     let mut count = 0;
@@ -238,11 +251,12 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
             .activity(Feed::Account(account.into()), filter, 100)
             .await?;
         count += page.entries.len();
-        if count > MAX_EXPORT {
-            return Err(
-                invalid(tr!("an export has at most {} transactions", MAX_EXPORT))
-                    .hint("Choose fewer days or one asset."),
-            );
+        if count > MAX_EXPORTED_TRANSACTIONS {
+            return Err(invalid(tr!(
+                "an export has at most {} transactions",
+                MAX_EXPORTED_TRANSACTIONS
+            ))
+            .hint("Choose fewer days or one asset."));
         }
         if page.first_indexed > 1 && page.first_indexed >= filter.from_height {
             let reason = tr!(
@@ -264,7 +278,7 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
                     .map(|found| inert(description(&found.body, None).text(key)))
                     .unwrap_or_default()
             });
-            for change in changes(entry, &filter).into_iter().rev() {
+            for change in matching_balance_changes(entry, &filter).into_iter().rev() {
                 let figures = change.map(|change| {
                     let asset = AssetId(change.asset);
                     let sign = if signed_units(&change) < 0 { "-" } else { "" };

@@ -5,7 +5,7 @@ use wmall_client::Claim;
 use wmall_ledger::{AccountId, AssetId, TransactionId};
 
 use super::loyalty::merchant;
-use super::path::parsed;
+use super::path::parse_segment;
 use super::{asset, transaction};
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
@@ -60,20 +60,24 @@ fn asset_claims(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
     Ok(claims)
 }
 
-pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) -> Result<Reply> {
+pub(super) async fn proof_file(
+    visit: &Visit<'_>,
+    subject: &[&str],
+    query: &Params,
+) -> Result<Reply> {
     let (name, claims) = match *subject {
         ["blocks", height] => {
-            let height = parsed(height)?;
+            let height = parse_segment(height)?;
             (format!("block-{height}"), vec![Claim::Block { height }])
         }
         ["transactions", id] => {
-            let id = parsed(id)?;
-            let found = transaction::find(visit, id)
+            let id = parse_segment(id)?;
+            let found = transaction::find_final_transaction(visit, id)
                 .await?
                 .ok_or_else(|| not_found("this transaction is not final"))?;
             // The proof reveals the whole transaction, so a caller that may see only its own part
             // is denied.
-            visit.require(if found.sight == Sight::Whole {
+            visit.require_audience(if found.sight == Sight::Whole {
                 Audience::Everyone
             } else {
                 Audience::Auditors
@@ -86,8 +90,8 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             )
         }
         ["accounts", id] => {
-            let account = parsed(id)?;
-            visit.require(Audience::Account(account))?;
+            let account = parse_segment(id)?;
+            visit.require_audience(Audience::Account(account))?;
             let asset = asset::find(visit, query.text("asset"))?.id;
 
             let mut claims = vec![
@@ -117,7 +121,7 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             )
         }
         ["members", id] => {
-            let account = parsed(id)?;
+            let account = parse_segment(id)?;
             let member = member_id(visit, &account)?;
             (
                 format!("member-{member}"),
@@ -125,8 +129,8 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             )
         }
         ["merchants", id, "statements", period] => {
-            let account = parsed(id)?;
-            let period = parsed(period)?;
+            let account = parse_segment(id)?;
+            let period = parse_segment(period)?;
             // Checks that the statement is closed and that the caller may see it.
             merchant::closed_statement(visit, account, period).await?;
             (
@@ -138,7 +142,10 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             )
         }
         ["equity"] => {
-            let asset = visit.names.wmall().map(|asset| Claim::Asset { asset });
+            let asset = visit
+                .names
+                .wmall_asset_id()
+                .map(|asset| Claim::Asset { asset });
             (
                 "equity".into(),
                 asset
@@ -149,7 +156,7 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
         }
         ["association"] => ("election".into(), vec![Claim::Election]),
         ["proposals", id] => {
-            let id = parsed(id)?;
+            let id = parse_segment(id)?;
             (format!("proposal-{id}"), vec![Claim::Proposal { id }])
         }
         _ => return Err(not_found("this page has no proof")),

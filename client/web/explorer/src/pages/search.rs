@@ -9,20 +9,20 @@ use wmall_pages::{Block, Cell, Document};
 use crate::cells::{self, account_path};
 use crate::error::{Result, invalid, not_found};
 use crate::http::Reply;
-use crate::language::{tr, verbatim, word};
+use crate::language::{protect_from_translation, tr, word};
 use crate::site::Visit;
 
 const MAX_RESULTS: usize = 25;
 /// When an auditor searches for a payment reference, at most this many members are tried as the
 /// payment's sender.
-const MAX_SENDERS: usize = 100;
+const MAX_SENDERS_SEARCHED: usize = 100;
 
 /// The kind, the label and the path of a result.
 type SearchResult = (&'static str, String, String);
 
 /// Returns the path to show for an account: the account's page if the caller may see it, or else
 /// the public page of its points or the list of members.
-fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
+fn visible_account_path(visit: &Visit<'_>, account: &AccountId) -> String {
     match visit.names.programs.get(account) {
         _ if visit.viewer.may_see(Audience::Account(*account)) => account_path(account),
         Some(program) => format!("/assets/{}", visit.names.symbol_or_id(program.asset)),
@@ -36,7 +36,7 @@ fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
 /// A reference is unique only for one sender, so each of these senders is tried:
 ///
 /// - the caller's own accounts
-/// - the first `MAX_SENDERS` members, if the caller is an auditor
+/// - the first `MAX_SENDERS_SEARCHED` members, if the caller is an auditor
 /// - the sender that the first word of `text` names, by its address or the symbol of its points.
 ///   The rest of `text` is then the reference.
 async fn find_references(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResult>> {
@@ -45,7 +45,11 @@ async fn find_references(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResu
     let members = names
         .members
         .keys()
-        .take(if viewer.is_auditor { MAX_SENDERS } else { 0 })
+        .take(if viewer.is_auditor {
+            MAX_SENDERS_SEARCHED
+        } else {
+            0
+        })
         .filter(|id| !viewer.accounts.contains(id));
     let mut candidates = Vec::from_iter(
         viewer
@@ -58,7 +62,7 @@ async fn find_references(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResu
         let sender = first
             .parse()
             .ok()
-            .or_else(|| Some(names.program_of(names.find(first)?.id)?.merchant));
+            .or_else(|| Some(names.program_of(names.find_asset(first)?.id)?.merchant));
         candidates.extend(
             sender
                 .filter(|id| viewer.may_see(Audience::Account(*id)))
@@ -103,11 +107,13 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     }
 
     match text.parse::<AccountId>() {
-        Ok(id) if !text.to_lowercase().starts_with("wmall") && !is_account(visit, id).await => {
+        Ok(id)
+            if !text.to_lowercase().starts_with("wmall") && !is_known_account(visit, id).await =>
+        {
             return Ok(Reply::Redirect(format!("/transactions/{id}")));
         }
         Ok(account) | Err(BadAddress::KeyAsAccount(account)) => {
-            return Ok(Reply::Redirect(page_of(visit, &account)));
+            return Ok(Reply::Redirect(visible_account_path(visit, &account)));
         }
         Err(why @ BadAddress::Mistyped(_)) if text.len() > 40 && !text.contains(' ') => {
             return Err(invalid(why));
@@ -131,7 +137,9 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         )
     }));
 
-    let by_symbol = names.find(text).filter(|_| text.parse::<u32>().is_err());
+    let by_symbol = names
+        .find_asset(text)
+        .filter(|_| text.parse::<u32>().is_err());
     found.extend(by_symbol.map(|asset| {
         (
             "asset",
@@ -148,7 +156,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         (
             "member",
             member.name.clone(),
-            page_of(visit, &member.account),
+            visible_account_path(visit, &member.account),
         )
     }));
 
@@ -164,7 +172,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
             let rows = all.iter().map(|(kind, label, path)| {
                 [
                     Cell::text(word(kind)),
-                    cells::link(&verbatim(label), path.clone()).class("words"),
+                    cells::link(&protect_from_translation(label), path.clone()).class("words"),
                 ]
             });
             Ok(Document::new("Search")
@@ -179,7 +187,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
 
 /// Whether `id` is a member, or an account that has balances and that the caller may see. The
 /// search treats any other hexadecimal id as a transaction id.
-async fn is_account(visit: &Visit<'_>, id: AccountId) -> bool {
+async fn is_known_account(visit: &Visit<'_>, id: AccountId) -> bool {
     visit.names.members.contains_key(&id)
         || visit.viewer.may_see(Audience::Account(id))
             && visit

@@ -7,8 +7,8 @@ use wmall_chain_runtime::{
 use wmall_ledger::{AssetId, FinalReceipt, Receipt, Transaction, TransactionId, Unsigned, decode};
 use wmall_pages::{Block, Cell, Document};
 
-use crate::cells::{self, badge, name_of};
-use crate::error::{Result, not_found, sentence};
+use crate::cells::{self, badge, variant_label};
+use crate::error::{Result, not_found, translate_as_sentence};
 use crate::language::tr;
 use crate::site::Visit;
 use crate::words;
@@ -24,7 +24,10 @@ pub(super) struct FinalTransaction {
 }
 
 /// Returns a final transaction that the caller may see at least in part, or `None` if it is not final.
-pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<FinalTransaction>> {
+pub(super) async fn find_final_transaction(
+    visit: &Visit<'_>,
+    id: Hex,
+) -> Result<Option<FinalTransaction>> {
     if visit.rpc.lookup(id).await?.state != TransactionState::Final {
         return Ok(None);
     }
@@ -43,7 +46,7 @@ pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<FinalTrans
 
     let sight = visit.viewer.sight(unsigned.as_ref(), Some(&proof.receipt));
     if sight == Sight::Nothing {
-        visit.require(Audience::Auditors)?;
+        visit.require_audience(Audience::Auditors)?;
     }
 
     Ok(Some(FinalTransaction {
@@ -64,7 +67,10 @@ fn result_facts(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
         }
         (code, _) => vec![
             ("result", badge("failed", "danger")),
-            ("failure_reason", cells::words(sentence(&explain(code)))),
+            (
+                "failure_reason",
+                cells::words(translate_as_sentence(&explain(code))),
+            ),
             ("error_code", cells::id(error_code(code))),
             ("result_name", cells::id(result_code(code).name)),
             ("result_code", cells::count(code.into())),
@@ -73,7 +79,7 @@ fn result_facts(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
 }
 
 /// The page of a transaction that is not final. Only the state is known, which reveals nothing of its content.
-async fn unfinished_page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
+async fn non_final_transaction_page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     let state = visit.site.chain.transaction_status(id).await?.state;
     let (grade, text) = match state {
         TransactionState::Unknown => {
@@ -90,7 +96,7 @@ async fn unfinished_page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
 
     let facts = Block::Facts(vec![
         ("id", cells::id(id)),
-        ("stage", badge(&name_of(state), grade)),
+        ("stage", badge(&variant_label(state), grade)),
     ]);
     let page = Document::new("Transaction")
         .section("", [Block::text(text), facts])
@@ -107,9 +113,9 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         sight,
         unsigned,
         proof,
-    }) = find(visit, id).await?
+    }) = find_final_transaction(visit, id).await?
     else {
-        return unfinished_page(visit, id).await;
+        return non_final_transaction_page(visit, id).await;
     };
 
     let names = &visit.names;
@@ -120,8 +126,8 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         (visit.viewer.own_part(&proof.receipt), None)
     };
     let summary = unsigned.as_ref().map_or_else(
-        || words::effects(names, &receipt),
-        |found| words::action(names, &found.body, Some(&receipt)),
+        || words::describe_effects(names, &receipt),
+        |found| words::describe_action(names, &found.body, Some(&receipt)),
     );
 
     let mut facts = vec![
@@ -142,11 +148,11 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
             .last()
             .and_then(|event| event.asset())
             .unwrap_or(AssetId(0));
-        facts.push(("sender", visit.account(&unsigned.sender)));
+        facts.push(("sender", visit.account_link(&unsigned.sender)));
         facts.extend(
             unsigned
                 .fee_payer
-                .map(|payer| ("fee_payer", visit.account(&payer))),
+                .map(|payer| ("fee_payer", visit.account_link(&payer))),
         );
         facts.push((
             "fee",

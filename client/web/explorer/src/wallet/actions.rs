@@ -89,7 +89,7 @@ struct Action {
 #[derive(Default)]
 pub(super) struct Actions(Mutex<VecDeque<Arc<Action>>>);
 
-fn failed(error: PlanError) -> ActionState {
+fn failed_state(error: PlanError) -> ActionState {
     let in_doubt = if let PlanError::Send(failed) = &error {
         failed.in_doubt
     } else {
@@ -98,12 +98,12 @@ fn failed(error: PlanError) -> ActionState {
     ActionState::Failed(error.into(), in_doubt)
 }
 
-fn executed(site: &Site, proof: &FinalReceipt) -> ActionState {
+fn record_final_transaction(site: &Site, proof: &FinalReceipt) -> ActionState {
     site.record_sent_height(proof.header.sequence.0);
     ActionState::Final(proof.receipt.id.into())
 }
 
-async fn send(
+async fn send_own_transaction(
     site: &Site,
     key: &KeyFile,
     plan: wmall_client::Plan,
@@ -117,11 +117,14 @@ async fn send(
 
     let (state, has_succeeded) = match planner.send(plan, Stage::Final).await {
         Ok(done) => match done.acknowledged {
-            Acknowledged::Final(proof) => (executed(site, &proof), Some(proof.receipt.code == 0)),
+            Acknowledged::Final(proof) => (
+                record_final_transaction(site, &proof),
+                Some(proof.receipt.code == 0),
+            ),
             Acknowledged::Ordered(_) => (ActionState::Final(done.id), None),
         },
         Err(error) => {
-            let state = failed(error);
+            let state = failed_state(error);
             let has_failed = matches!(state, ActionState::Failed(_, None));
             (state, has_failed.then_some(false))
         }
@@ -147,7 +150,7 @@ async fn wait_for_outcome(site: &Site, id: Hex, until_ms: u64) -> ActionState {
             .filter(|status| status.final_height == status.height);
         if let Ok(found) = site.chain.transaction_status(id).await {
             if let Some(proof) = &found.receipt {
-                return executed(site, proof);
+                return record_final_transaction(site, proof);
             }
 
             let is_late = now_ms() > until_ms + 60_000 && found.unreachable.is_empty();
@@ -199,7 +202,7 @@ async fn sign_decision(site: &Site, key: &KeyFile, checked: CheckedDraft) -> Act
     }
 
     match site.chain.send(&decision).await {
-        Ok(proof) => executed(site, &proof),
+        Ok(proof) => record_final_transaction(site, &proof),
         Err(error) => {
             let is_in_doubt = error.is_in_doubt();
             ActionState::Failed(
@@ -224,7 +227,7 @@ impl Action {
 
         match plan {
             ActionPlan::Own(plan, checkout) => {
-                Box::pin(send(site, &key, *plan, checkout.as_deref())).await
+                Box::pin(send_own_transaction(site, &key, *plan, checkout.as_deref())).await
             }
             ActionPlan::Catalogue(import) => {
                 let updated = Box::pin(import.run(site, &key)).await?;
@@ -280,7 +283,7 @@ impl Action {
         }
     }
 
-    fn status(&self) -> Vec<Block> {
+    fn status_blocks(&self) -> Vec<Block> {
         let path = format!("/actions/{}", self.id);
         let home = ("back_to_wallet", "/".to_string());
         let status = |text, grade| Block::Facts(vec![("status", cells::badge(text, grade))]);
@@ -326,7 +329,7 @@ impl Action {
             }
             ActionState::Failed(error, None) => [
                 &[status("failed", "danger")][..],
-                &error.blocks(),
+                &error.to_page_blocks(),
                 &[Block::Links(vec![home])],
             ]
             .concat(),
@@ -336,7 +339,7 @@ impl Action {
                 );
                 [
                     &[status("not known yet", "warning")][..],
-                    &error.blocks(),
+                    &error.to_page_blocks(),
                     &[Block::Links(vec![(
                         "follow_transaction",
                         format!("/transactions/{id}"),
@@ -382,7 +385,7 @@ impl Actions {
     }
 
     /// Lists the actions whose outcome is not known yet, if there are any.
-    pub(super) fn pending(&self) -> Option<Block> {
+    pub(super) fn pending_table(&self) -> Option<Block> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let row = |action: &Arc<Action>| {
             [
@@ -425,11 +428,11 @@ impl Actions {
             Block::Facts(action.facts.clone()),
         ];
         let page = Document::new(if is_review { "Review" } else { "Action" })
-            .section("", head.into_iter().chain(action.status()));
+            .section("", head.into_iter().chain(action.status_blocks()));
         Ok(if is_running { page.live() } else { page })
     }
 
-    pub(super) fn decision(&self, id: &str) -> Result<Reply> {
+    pub(super) fn decision_file(&self, id: &str) -> Result<Reply> {
         let state = self.find(id)?.state.borrow().clone();
         let ActionState::Signed(file, _) = state else {
             return Err(not_found("this action has no decision file"));

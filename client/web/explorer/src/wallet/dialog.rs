@@ -118,7 +118,7 @@ impl<'a> Dialog<'a> {
     pub(super) fn page(self, stop: FormExit) -> Result<Reply> {
         let error = match stop {
             FormExit::Failed(error) if self.heading.is_none() => return Err(error),
-            FormExit::Failed(error) => error.blocks().to_vec(),
+            FormExit::Failed(error) => error.to_page_blocks().to_vec(),
             FormExit::NotSubmitted => Vec::new(),
         };
 
@@ -161,12 +161,12 @@ impl<'a> Input<'a> {
     }
 
     /// Returns the input, or `None` if it is empty.
-    pub(super) fn filled(self) -> Option<Self> {
+    pub(super) fn non_empty(self) -> Option<Self> {
         (!self.text().is_empty()).then_some(self)
     }
 
     pub(super) fn or_new_reference(self) -> String {
-        self.filled().map_or_else(
+        self.non_empty().map_or_else(
             || format!("wallet-{:.16}", random_token()),
             |own| own.text().into(),
         )
@@ -186,12 +186,12 @@ impl<'a> Input<'a> {
             .map_err(|why| invalid(if is_chinese() { rule } else { why }))
     }
 
-    pub(super) fn point(self) -> Result<u64> {
+    pub(super) fn point_units(self) -> Result<u64> {
         self.units(POINT_DECIMALS)
     }
 
     /// Reads a percentage as basis points.
-    pub(super) fn percent(self) -> Result<u16> {
+    pub(super) fn percent_as_bps(self) -> Result<u16> {
         Ok(parse_amount(self.text().trim_end_matches('%'), 2)
             .map_err(invalid)?
             .try_into()
@@ -199,7 +199,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads a number of days as milliseconds.
-    pub(super) fn days(self) -> Result<u64> {
+    pub(super) fn days_as_ms(self) -> Result<u64> {
         Ok(u64::from(self.get::<u16>()?) * 86_400_000)
     }
 

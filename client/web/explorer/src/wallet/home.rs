@@ -10,10 +10,10 @@ use crate::cells::{self, account_path};
 use crate::error::{Result, invalid};
 use crate::http::{Params, Reply};
 use crate::language::tr;
-use crate::pages::account::{balances, recent};
+use crate::pages::account::{balances, recent_transactions_table};
 use crate::site::Visit;
 
-const RECENT_TRANSACTIONS: u32 = 8;
+const RECENT_TRANSACTIONS_SHOWN: u32 = 8;
 
 fn form_links(names: &[&'static str]) -> Vec<(&'static str, String)> {
     names
@@ -39,7 +39,7 @@ pub(super) async fn page(
         "pay_request",
         "link_membership",
     ]);
-    let history = recent(visit, account, RECENT_TRANSACTIONS)
+    let history = recent_transactions_table(visit, account, RECENT_TRANSACTIONS_SHOWN)
         .await?
         .into_iter()
         .chain([Block::Links(vec![(
@@ -86,7 +86,7 @@ pub(super) async fn page(
         .section("Your address", address))
 }
 
-pub(super) fn sign_in(key: &KeyFile, challenge: &str) -> Result<Reply> {
+pub(super) fn challenge_response_page(key: &KeyFile, challenge: &str) -> Result<Reply> {
     let signed = sign_challenge(challenge, key, &key.account());
     let (url, response) = signed.ok_or_else(|| {
         invalid("this is not a challenge")

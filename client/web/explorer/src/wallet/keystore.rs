@@ -28,14 +28,14 @@ pub(super) struct Keystore {
     key: Mutex<Option<KeyFile>>,
 }
 
-fn phrase_of(key: &KeyFile) -> String {
+fn seed_phrase_of(key: &KeyFile) -> String {
     Mnemonic::from_entropy(&key.seed())
         .map(|words| words.to_string())
         .unwrap_or_default()
 }
 
 /// Reads a seed phrase in any case, with any separators and numbering between its words.
-fn key_of(phrase: &str) -> Result<KeyFile> {
+fn key_from_seed_phrase(phrase: &str) -> Result<KeyFile> {
     let phrase = phrase.to_lowercase();
     let words = Vec::from_iter(
         phrase
@@ -62,7 +62,7 @@ fn key_of(phrase: &str) -> Result<KeyFile> {
 }
 
 /// Writes a new keystore. An existing file is never replaced.
-fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
+fn create_keystore(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
     let passphrase = form.0.get("passphrase").map_or("", String::as_str);
     if passphrase.chars().count() < MIN_PASSPHRASE_CHARS {
         return Err(invalid(tr!(
@@ -94,16 +94,16 @@ fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
 
 /// Creates or restores the keystore if there is none, and then opens it, so submitting a form twice
 /// is harmless.
-fn open(file: &Path, action: &str, form: &Params) -> Result<KeyFile> {
+fn open_or_create_keystore(file: &Path, action: &str, form: &Params) -> Result<KeyFile> {
     let restored = (action == "restore")
-        .then(|| key_of(form.text("phrase")))
+        .then(|| key_from_seed_phrase(form.text("phrase")))
         .transpose()?;
     if !file.exists() && ["create", "restore"].contains(&action) {
         let key = restored
             .clone()
             .map_or_else(KeyFile::generate, Ok)
             .map_err(|why| unavailable("local", why))?;
-        create(file, &key, form)?;
+        create_keystore(file, &key, form)?;
     }
 
     let hint = "If you have forgotten it, run wmall wallet open --keystore NEW-FILE and restore the wallet from its seed phrase.";
@@ -159,7 +159,7 @@ fn phrase_page(key: &KeyFile) -> Document {
                 the machine or the passphrase is lost. Anyone who has them can spend your points.";
     let blocks = [
         Block::text(text),
-        Block::Code("seed_phrase", phrase_of(key)),
+        Block::Code("seed_phrase", seed_phrase_of(key)),
         Block::Links(vec![("continue", "/".into())]),
     ];
     Document::new("Your seed phrase").section("", blocks)
@@ -191,7 +191,7 @@ impl Keystore {
             .clone()
     }
 
-    fn set(&self, key: Option<KeyFile>) {
+    fn set_key(&self, key: Option<KeyFile>) {
         *self.key.lock().unwrap_or_else(PoisonError::into_inner) = key;
     }
 
@@ -214,28 +214,31 @@ impl Keystore {
         };
 
         if form.is_some() && action == "lock" {
-            self.set(None);
+            self.set_key(None);
             return Ok(home());
         }
 
         let wanted = action.clone();
         let (opened, exists) = wmall_tasks::blocking(move || {
             let file = file.lock().unwrap_or_else(PoisonError::into_inner);
-            (form.map(|form| open(&file, &wanted, &form)), file.exists())
+            (
+                form.map(|form| open_or_create_keystore(&file, &wanted, &form)),
+                file.exists(),
+            )
         })
         .await
         .map_err(|why| unavailable("internal", why))?;
 
         let notice = match opened {
             Some(Ok(key)) => {
-                self.set(Some(key.clone()));
+                self.set_key(Some(key.clone()));
                 return Ok(if ["create", "phrase"].contains(&action.as_str()) {
                     phrase_page(&key).into()
                 } else {
                     home()
                 });
             }
-            Some(Err(error)) => error.blocks().into(),
+            Some(Err(error)) => error.to_page_blocks().into(),
             None => Vec::new(),
         };
 
@@ -263,7 +266,7 @@ mod tests {
     fn seed_phrase_ignores_case_and_separators() {
         // A test vector of BIP 39.
         let key = KeyFile::of_seed([0x7f; 32]);
-        let phrase = phrase_of(&key);
+        let phrase = seed_phrase_of(&key);
         assert!(
             phrase.starts_with("legal winner thank year wave") && phrase.ends_with("worth title"),
             "{phrase}"
@@ -279,12 +282,15 @@ mod tests {
             &numbered,
             &format!("\u{feff} {}\u{a0}", phrase.to_uppercase()),
         ] {
-            assert_eq!(key_of(written).unwrap().public(), key.public());
+            assert_eq!(
+                key_from_seed_phrase(written).unwrap().public(),
+                key.public()
+            );
         }
 
         for (wrong, reason) in [("winer", "word 2 "), ("", "has 23"), ("zoo", "is wrong")] {
             assert!(
-                key_of(&phrase.replacen("winner", wrong, 1))
+                key_from_seed_phrase(&phrase.replacen("winner", wrong, 1))
                     .err()
                     .unwrap()
                     .reason

@@ -41,11 +41,11 @@ use self::mall::cart::Carts;
 use crate::error::{Result, denied};
 use crate::http::{self, CONNECTION_LIMITS, Handler, Params, Reply, Request};
 use crate::pages;
-use crate::pages::path::parsed;
+use crate::pages::path::parse_segment;
 use crate::sign_in::{random_token, secrets_match};
 use crate::site::{Site, Visit};
 
-const COOKIE: &str = "wmall-wallet";
+const SESSION_COOKIE_NAME: &str = "wmall-wallet";
 const REOPEN_HINT: &str = "Run wmall wallet open again, and follow the link that it prints.";
 
 /// The settings of a [`Wallet`].
@@ -148,7 +148,7 @@ impl Wallet {
     pub async fn run(self) -> io::Result<()> {
         tokio::select! {
             served = http::serve(self.listener, self.server.clone()) => served,
-            never = self.server.site.watch() => match never {},
+            never = self.server.site.poll_validators() => match never {},
         }
     }
 }
@@ -156,12 +156,12 @@ impl Wallet {
 impl Server {
     /// Checks a request's host, session and origin. Returns a reply if the request is for the
     /// one-time link, `/open`.
-    fn guard(&self, request: &Request) -> Result<Option<Reply>> {
+    fn authorise_request(&self, request: &Request) -> Result<Option<Reply>> {
         if !secrets_match(request.header(header::HOST), &self.host) {
             return Err(denied("this is not the wallet's address", REOPEN_HINT));
         }
 
-        let has_session = secrets_match(request.cookie(COOKIE), &self.session);
+        let has_session = secrets_match(request.cookie(SESSION_COOKIE_NAME), &self.session);
         let home = Reply::Redirect("/".into());
         if request.path == "/open" && !has_session {
             if !secrets_match(request.query.text("key"), &self.link_key)
@@ -173,7 +173,10 @@ impl Server {
                 ));
             }
             return Ok(Some(Reply::WithCookie(
-                format!("{COOKIE}={}; Path=/; HttpOnly; SameSite=Lax", self.session),
+                format!(
+                    "{SESSION_COOKIE_NAME}={}; Path=/; HttpOnly; SameSite=Lax",
+                    self.session
+                ),
                 home.into(),
             )));
         }
@@ -196,7 +199,7 @@ impl Server {
         Ok((request.path == "/open").then_some(home))
     }
 
-    async fn form(
+    async fn serve_form(
         &self,
         visit: &Visit<'_>,
         key: &KeyFile,
@@ -219,7 +222,7 @@ impl Server {
 
         let reply = async {
             let intent = forms::run(name, &mut dialog).await?;
-            Ok(dialog.conclude(intent, &self.actions).await?)
+            Ok(dialog.reply_to_intent(intent, &self.actions).await?)
         };
         reply.await.or_else(|stop| dialog.page(stop))
     }
@@ -231,15 +234,15 @@ impl Server {
                 visit,
                 key,
                 self.keystore.is_encrypted(),
-                self.actions.pending(),
+                self.actions.pending_table(),
             )
             .boxed()
             .await
             .map(Reply::Page),
-            (false, ["do", name]) => self.form(visit, key, name, query, None).boxed().await,
+            (false, ["do", name]) => self.serve_form(visit, key, name, query, None).boxed().await,
             (true, ["do", name]) => {
-                let (values, file) = request.upload().await?;
-                self.form(visit, key, name, &values, Some(&file))
+                let (values, file) = request.read_form_with_file().await?;
+                self.serve_form(visit, key, name, &values, Some(&file))
                     .boxed()
                     .await
             }
@@ -248,7 +251,7 @@ impl Server {
                 .await
                 .map(Reply::Page),
             (true, ["cart", action]) => {
-                mall::cart_page::change(
+                mall::cart_page::apply_cart_action(
                     visit,
                     &self.carts,
                     &key.account(),
@@ -265,7 +268,7 @@ impl Server {
                         .cloned()
                         .chain(AddressSecret::all_of(key)),
                 );
-                mall::address::page(visit, key, parsed(id)?, &secrets, is_post)
+                mall::address::page(visit, key, parse_segment(id)?, &secrets, is_post)
                     .boxed()
                     .await
                     .map(Reply::Page)
@@ -277,7 +280,7 @@ impl Server {
             }
             (false, ["request"]) => request::page(visit, query).boxed().await.map(Reply::Page),
             (false, ["actions", id]) => self.actions.page(id).map(Reply::Page),
-            (false, ["actions", id, "decision"]) => self.actions.decision(id),
+            (false, ["actions", id, "decision"]) => self.actions.decision_file(id),
             (true, ["actions", id]) => self.actions.confirm(id, &self.site, key).boxed().await,
             (_, path) => pages::route(visit, path, query).boxed().await,
         }
@@ -290,7 +293,7 @@ impl Server {
             footer: "Your key stays on this machine.".into(),
             ..Frame::default()
         };
-        if let Some(reply) = self.guard(request).transpose() {
+        if let Some(reply) = self.authorise_request(request).transpose() {
             return request.respond(reply, bare);
         }
 
@@ -299,7 +302,12 @@ impl Server {
             _ => return request.respond(self.keystore.respond(request).boxed().await, bare),
         };
 
-        match self.site.visit(Some(key.account()), false).boxed().await {
+        match self
+            .site
+            .start_visit(Some(key.account()), false)
+            .boxed()
+            .await
+        {
             Ok(visit) => {
                 let visit = Visit {
                     can_sign: true,
@@ -324,7 +332,7 @@ impl Server {
                 ["actions", id] if !request.is_post => {
                     request.respond(self.actions.page(id).map(Reply::Page), bare)
                 }
-                [] if let Some(pending) = self.actions.pending() => {
+                [] if let Some(pending) = self.actions.pending_table() => {
                     request.respond(Ok(error.document().section("", [pending]).into()), bare)
                 }
                 _ => request.respond(Err(error), bare),

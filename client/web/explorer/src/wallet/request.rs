@@ -15,7 +15,7 @@ use crate::language::tr;
 use crate::sign_in::random_token;
 use crate::site::Visit;
 
-const FIELDS: [&str; 4] = ["asset", "amount", "memo", "reference"];
+const PAYMENT_REQUEST_FIELDS: [&str; 4] = ["asset", "amount", "memo", "reference"];
 
 /// The start of the chain id, which keeps a request from being paid on another chain.
 fn chain_id_prefix(visit: &Visit<'_>) -> String {
@@ -26,7 +26,7 @@ fn chain_id_prefix(visit: &Visit<'_>) -> String {
 fn validated_fields(visit: &Visit<'_>, given: &Params) -> Result<Params> {
     let asset = visit
         .names
-        .find(given.text("asset"))
+        .find_asset(given.text("asset"))
         .ok_or_else(|| invalid("the request names no asset of this chain"))?;
     let units = parse_amount(given.text("amount"), asset.decimals).map_err(invalid)?;
     if units == 0
@@ -47,7 +47,7 @@ fn validated_fields(visit: &Visit<'_>, given: &Params) -> Result<Params> {
         given.text("reference"),
     ];
     Ok(Params(
-        FIELDS
+        PAYMENT_REQUEST_FIELDS
             .iter()
             .zip(values)
             .map(|(name, value)| (name.to_string(), value.into()))
@@ -77,7 +77,7 @@ pub(super) fn create(visit: &Visit<'_>, payee: AccountId, form: &Params) -> Resu
 }
 
 /// Returns the state of a request. It is paid once a proven transfer has its asset, amount and reference.
-async fn status(
+async fn payment_status_badge(
     visit: &Visit<'_>,
     payee: AccountId,
     fields: &Params,
@@ -87,7 +87,7 @@ async fn status(
     let unknown = cells::badge("unknown", "warning");
     let Some(wanted) = visit
         .names
-        .find(fields.text("asset"))
+        .find_asset(fields.text("asset"))
         .filter(|_| visit.status.first_indexed.is_some())
     else {
         return Ok(unknown);
@@ -170,9 +170,9 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         .filter(|name| !fields.text(name).is_empty());
     let status = (
         "status",
-        status(visit, to, &fields, query.optional("since")?.unwrap_or(0)).await?,
+        payment_status_badge(visit, to, &fields, query.optional("since")?.unwrap_or(0)).await?,
     );
-    let facts = [amount, ("payee", visit.account(&to)), status]
+    let facts = [amount, ("payee", visit.account_link(&to)), status]
         .into_iter()
         .chain(notes.map(|name| (name, cells::words(fields.text(name)))))
         .collect();
@@ -205,7 +205,7 @@ fn parse(text: &str) -> Option<(AccountId, Params, String)> {
 }
 
 /// Parses a pasted request, and redirects to the form that pays it.
-pub(super) fn read(visit: &Visit<'_>, text: &str) -> Result<Reply> {
+pub(super) fn redirect_to_payment_form(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     let (to, given, of_chain) = parse(text).ok_or_else(|| {
         invalid("this is not a complete and unchanged payment request")
             .hint("Copy all of it, starting at wmall:")

@@ -18,12 +18,14 @@ use crate::{cells, words};
 impl Dialog<'_> {
     /// Turns an intent into a review, and redirects to the review's page. An intent with nothing to
     /// sign returns its own reply.
-    pub(super) async fn conclude(&self, intent: Intent, actions: &Actions) -> Result<Reply> {
+    pub(super) async fn reply_to_intent(&self, intent: Intent, actions: &Actions) -> Result<Reply> {
         actions.add(match intent {
             Intent::Show(reply) => return Ok(reply),
             Intent::Import(review) => review,
-            Intent::Act(body) => self.review_own(body, None).await?,
-            Intent::Order(body, checkout) => self.review_own(body, Some(checkout)).await?,
+            Intent::Act(body) => self.review_own_transaction(body, None).await?,
+            Intent::Order(body, checkout) => {
+                self.review_own_transaction(body, Some(checkout)).await?
+            }
             Intent::Cosign(decision) => self.review_decision(*decision).await?,
             Intent::Decide(body) if self.chain.association().await?.since_ms.is_none() => {
                 // Pick a random nonce lane, because of two open drafts in the same lane only one
@@ -34,15 +36,19 @@ impl Dialog<'_> {
             }
             Intent::Decide(body) => {
                 // The title is in English, because members of every language read it.
-                let title = language::IS_CHINESE
-                    .sync_scope(false, || words::action(&self.visit.names, &body, None));
+                let title = language::IS_CHINESE.sync_scope(false, || {
+                    words::describe_action(&self.visit.names, &body, None)
+                });
                 let motion = Motion::new(
                     &title[..title.floor_char_boundary(MAX_TITLE)],
                     "",
                     vec![body],
                 );
-                self.review_own(gov::Act::Propose(motion.map_err(invalid)?).body(), None)
-                    .await?
+                self.review_own_transaction(
+                    gov::Act::Propose(motion.map_err(invalid)?).body(),
+                    None,
+                )
+                .await?
             }
         })
     }
@@ -51,10 +57,11 @@ impl Dialog<'_> {
     /// language.
     fn render_plan_error(&self, mut error: PlanError) -> PageError {
         if let PlanError::Rejected(rejection) = &mut error {
-            let english = rejection.render(&mut words::style(&self.visit.names));
-            rejection.details = rejection.details.as_ref().map(language::message);
+            let english = rejection.render(&mut words::part_renderer(&self.visit.names));
+            rejection.details = rejection.details.as_ref().map(language::translate_message);
             rejection.reason =
-                language::word(&rejection.render(&mut words::style(&self.visit.names))).into();
+                language::word(&rejection.render(&mut words::part_renderer(&self.visit.names)))
+                    .into();
             if language::is_chinese() && rejection.reason == english {
                 let meaning = wmall_chain_runtime::explain(rejection.code);
                 rejection.reason = format!("{} ({})", language::word(&meaning), rejection.reason);
@@ -99,13 +106,17 @@ impl Dialog<'_> {
         facts.push(("fee", fee));
 
         Ok(Review {
-            summary: words::action(names, &unsigned.body, None),
+            summary: words::describe_action(names, &unsigned.body, None),
             facts,
             plan,
         })
     }
 
-    async fn review_own(&self, body: Body, checkout: Option<Checkout>) -> Result<Review> {
+    async fn review_own_transaction(
+        &self,
+        body: Body,
+        checkout: Option<Checkout>,
+    ) -> Result<Review> {
         let plan = self
             .chain
             .planner(self.key)

@@ -15,7 +15,7 @@ async fn piece_can_get_any_number_of_receipts() {
             let receipt = match store.locate(&key(&content)).unwrap() {
                 None => try_put(&store, &content, at_ms).await.unwrap(),
                 Some(_) => store
-                    .stamp(header(&content, at_ms))
+                    .retain_for_upload(header(&content, at_ms))
                     .await
                     .unwrap()
                     .expect("it is promised"),
@@ -97,7 +97,10 @@ async fn released_group_keeps_only_retained_pieces() {
         Some((5, 0)),
     );
     let claimed = all.iter().find(|c| key(c).chunk.0[0] < 128).unwrap();
-    disk.stamp(header(claimed, 30)).await.unwrap().unwrap();
+    disk.retain_for_upload(header(claimed, 30))
+        .await
+        .unwrap()
+        .unwrap();
 
     let pg = wmall_proto::PgId(0);
     let released = |disk| FeedItem::Released {

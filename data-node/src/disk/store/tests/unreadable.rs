@@ -60,7 +60,11 @@ async fn populate(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
             .collect(),
         Some((5, 0)),
     );
-    store.stamp(header(&piece(7), 9)).await.unwrap().unwrap();
+    store
+        .retain_for_upload(header(&piece(7), 9))
+        .await
+        .unwrap()
+        .unwrap();
 
     let deleted = |n: &u8| n.is_multiple_of(5);
     store.apply_feed(
@@ -244,7 +248,11 @@ async fn unreadable_stamp_survives_compaction() {
 
     try_put(&store, &content, 10).await.unwrap();
     fill_until(2).await;
-    store.stamp(header(&content, 40)).await.unwrap().unwrap();
+    store
+        .retain_for_upload(header(&content, 40))
+        .await
+        .unwrap()
+        .unwrap();
     wait_idle(&store);
     let (segment, offset) = store.usage().end;
     assert_eq!(
@@ -299,7 +307,7 @@ async fn retention_survives_rewrite_during_compaction() {
     let (carried, _) = compactor.live_records(0).unwrap();
     try_put(&store, &content, 20).await.unwrap();
     compactor.copy_batch(&carried).unwrap();
-    compactor.finish(0).unwrap();
+    compactor.delete_compacted_segment(0).unwrap();
 
     let retention_ms = |store: &DiskStore| {
         store

@@ -11,11 +11,11 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 
 use super::{CheckedChunk, CommitCheck};
 use crate::command::PromisedChunk;
-use crate::context::{Context, Refusal};
+use crate::context::{CommandError, Context};
 use crate::keys;
 
 /// Maximum number of chunks listed in a `NeedChunks` response.
-const MAX_NEEDED: usize = 16;
+const MAX_NEEDED_CHUNKS_LISTED: usize = 16;
 
 impl Context<'_> {
     /// Validates each distinct chunk of a commit once, however often it occurs.
@@ -24,7 +24,7 @@ impl Context<'_> {
         pool: PoolId,
         chunks: &[PromisedChunk],
         ack: Ack,
-    ) -> Result<CommitCheck, Refusal> {
+    ) -> Result<CommitCheck, CommandError> {
         let mut checked = Vec::with_capacity(chunks.len());
         let mut need = Vec::new();
         for (chunk, occurrences) in distinct_chunks(chunks)? {
@@ -39,7 +39,7 @@ impl Context<'_> {
             match found {
                 Some(found) => checked.push(found.with_occurrences(occurrences)),
                 // The response is cached, so keep it short. The client resends all chunks anyway.
-                None if need.len() < MAX_NEEDED => need.push(chunk.id),
+                None if need.len() < MAX_NEEDED_CHUNKS_LISTED => need.push(chunk.id),
                 None => {}
             }
         }
@@ -57,8 +57,8 @@ impl Context<'_> {
         &self,
         pool: PoolId,
         chunk: &PromisedChunk,
-    ) -> Result<Option<CheckedChunk>, Refusal> {
-        let record: Option<ChunkRecord> = self.txn.get(&keys::chunk(pool, &chunk.id))?;
+    ) -> Result<Option<CheckedChunk>, CommandError> {
+        let record: Option<ChunkRecord> = self.txn.get(&keys::chunk_key(pool, &chunk.id))?;
         let topology = &self.derived.topology;
         let (Some(record), Some((group, row)), Some(table)) = (
             record,
@@ -83,7 +83,7 @@ impl Context<'_> {
                 (Some(_), Some(source)) => source.disk,
                 (Some(_), None) => continue,
             };
-            let ticket: Option<Ticket> = self.txn.get(&keys::ticket(disk, pool, &chunk.id))?;
+            let ticket: Option<Ticket> = self.txn.get(&keys::ticket_key(disk, pool, &chunk.id))?;
             counted.extend((ticket.is_none() && topology.trusts(disk)).then_some(disk));
         }
 
@@ -116,7 +116,7 @@ impl Context<'_> {
         pool: PoolId,
         chunk: &PromisedChunk,
         ack: Ack,
-    ) -> Result<CheckedChunk, Refusal> {
+    ) -> Result<CheckedChunk, CommandError> {
         let topology = &self.derived.topology;
         let table = topology
             .pools
@@ -204,7 +204,7 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::TooFewReceipts, reason).into());
         }
 
-        let stored: Option<ChunkRecord> = self.txn.get(&keys::chunk(pool, &chunk.id))?;
+        let stored: Option<ChunkRecord> = self.txn.get(&keys::chunk_key(pool, &chunk.id))?;
         if stored.is_some_and(|record| record.length != chunk.length) {
             let reason = format!(
                 "chunk {} is already stored with a length other than {} bytes",
@@ -278,8 +278,8 @@ impl Context<'_> {
         pool: PoolId,
         checked: CheckedChunk,
         references: u64,
-    ) -> Result<u32, Refusal> {
-        let key = keys::chunk(pool, &checked.chunk);
+    ) -> Result<u32, CommandError> {
+        let key = keys::chunk_key(pool, &checked.chunk);
         let stored: Option<ChunkRecord> = self.txn.get(&key)?;
         let mut tickets = 0;
 
@@ -287,19 +287,21 @@ impl Context<'_> {
             let count = self.derived.groups.entry(checked.group).or_insert(0);
             *count += 1;
             let count = *count;
-            self.txn
-                .put(keys::group_count(checked.group.0, checked.group.1), &count);
+            self.txn.put(
+                keys::group_chunk_count_key(checked.group.0, checked.group.1),
+                &count,
+            );
             let counters = self.derived.counters.pools.entry(pool).or_default();
             counters.chunks += 1;
             counters.bytes += u64::from(checked.length);
 
             if !checked.digests.is_empty() {
                 self.txn
-                    .put(keys::digests(pool, &checked.chunk), &checked.digests);
+                    .put(keys::digests_key(pool, &checked.chunk), &checked.digests);
             }
 
             for &(slot, disk) in &checked.former {
-                self.adopt_source(checked.group, slot, disk);
+                self.restore_move_source(checked.group, slot, disk);
             }
             for &slot in &checked.missing {
                 let ticket = Ticket {
@@ -328,7 +330,7 @@ impl Context<'_> {
                 .digests
                 .get(usize::from(slot))
                 .unwrap_or(&checked.chunk.0);
-            if self.learn_digest(pool, &checked.chunk, slot, digest)? {
+            if self.verify_or_record_digest(pool, &checked.chunk, slot, digest)? {
                 self.close_ticket_of_slot(checked.group, &checked.chunk, slot)?;
             }
         }

@@ -51,7 +51,7 @@ impl Context<'_> {
     }
 
     fn put_job(&mut self, job: Job) {
-        self.txn.put(keys::job(job.number), &job);
+        self.txn.put(keys::job_key(job.number), &job);
         self.derived.jobs.insert(job.number, job);
     }
 
@@ -66,7 +66,7 @@ impl Context<'_> {
         let gone: Vec<u64> = ended.map(|j| j.number).collect();
 
         for number in gone {
-            self.txn.remove(keys::job(number));
+            self.txn.remove(keys::job_key(number));
             self.derived.jobs.remove(&number);
         }
     }
@@ -114,7 +114,7 @@ impl Context<'_> {
     }
 
     pub(super) fn change_job(&mut self, number: u64, change: JobChange) -> Outcome {
-        if let Some(stored) = self.txn.get(&keys::move_job(number))? {
+        if let Some(stored) = self.txn.get(&keys::move_job_key(number))? {
             return self.change_move(stored, change);
         }
 
@@ -134,7 +134,7 @@ impl Context<'_> {
     }
 
     /// Completes a job whose disks the leader found empty, after checking that they still are.
-    pub(super) fn end_job(&mut self, number: u64) {
+    pub(super) fn complete_job_if_drained(&mut self, number: u64) {
         let Some(job) = self
             .derived
             .jobs
@@ -152,7 +152,7 @@ impl Context<'_> {
             return;
         }
 
-        self.emit(EventKind::JobDone {
+        self.emit_event(EventKind::JobDone {
             job: number,
             what: job.what.clone(),
         });

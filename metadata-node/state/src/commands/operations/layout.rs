@@ -38,7 +38,7 @@ impl Context<'_> {
 
     /// Copies a node's pending weights and zone into the draft. Later requests from the node do not change
     /// the draft, so they cannot be applied unreviewed.
-    pub(super) fn stage_waiting(&mut self, node: &NodeName) -> Outcome {
+    pub(super) fn stage_pending_node_changes(&mut self, node: &NodeName) -> Outcome {
         let topology = &self.derived.topology;
         let info = topology.nodes.get(node).ok_or_else(|| {
             RpcError::not_found(format!("data node named {node}"))
@@ -75,7 +75,7 @@ impl Context<'_> {
 
     pub(super) fn put_draft(&mut self, mut draft: LayoutDraft) {
         draft.version = self.index;
-        self.txn.put(keys::LAYOUT_DRAFT.to_vec(), &draft);
+        self.txn.put(keys::LAYOUT_DRAFT_KEY.to_vec(), &draft);
         self.derived.draft = draft;
     }
 
@@ -116,7 +116,7 @@ impl Context<'_> {
                 waiting_zone,
                 ..info.clone()
             };
-            self.txn.put(keys::node(node.as_str()), &info);
+            self.txn.put(keys::node_key(node.as_str()), &info);
             self.change_topology(ChangedPart::Rest)
                 .nodes
                 .insert(node, info);

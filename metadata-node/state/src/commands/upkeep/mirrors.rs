@@ -1,13 +1,13 @@
 //! Records the passes that mirrors report.
 
-use wmall_proto::copies::UNMONITORED;
+use wmall_proto::copies::UNMONITORED_MAX_LAG_MS;
 use wmall_proto::health::{MirrorReport, MirrorStatus};
-use wmall_proto::release::WHOLE_COPIES;
+use wmall_proto::release::COPY_ORIGINS_LEVEL;
 use wmall_proto::rpc::Response;
 use wmall_proto::{BucketName, RpcError};
 
 use super::{check_label, check_limit};
-use crate::context::{Context, Outcome, Refusal};
+use crate::context::{CommandError, Context, Outcome};
 use crate::keys;
 
 const MAX_MIRRORS: usize = 8;
@@ -25,14 +25,17 @@ impl Context<'_> {
     ) -> Outcome {
         self.bucket(&bucket)?;
         check_label("the name of a mirror", &name)?;
-        if let Some(report) = report.as_ref().filter(|_| self.has_level(WHOLE_COPIES)) {
-            self.record_pass(&bucket, &name, report.completed_in_ms)?;
-            if report.max_lag_ms == UNMONITORED {
+        if let Some(report) = report
+            .as_ref()
+            .filter(|_| self.has_feature_level(COPY_ORIGINS_LEVEL))
+        {
+            self.record_mirror_pass(&bucket, &name, report.completed_in_ms)?;
+            if report.max_lag_ms == UNMONITORED_MAX_LAG_MS {
                 return Ok(Response::Done);
             }
         }
 
-        let key = keys::mirrors(&bucket);
+        let key = keys::mirrors_key(&bucket);
         let mut all: Vec<MirrorStatus> = self.txn.get(&key)?.unwrap_or_default();
         let known = all
             .iter()
@@ -63,16 +66,16 @@ impl Context<'_> {
         }
 
         check_limit("mirrors per bucket", all.len(), MAX_MIRRORS)?;
-        self.store_for_bucket(keys::MIRRORS, key, all)
+        self.store_for_bucket(keys::MIRRORS_PREFIX, key, all)
     }
 
     /// Records the start of a mirror's pass, or its completion if `completed_in_ms` is set.
-    fn record_pass(
+    fn record_mirror_pass(
         &mut self,
         bucket: &BucketName,
         name: &str,
         completed_in_ms: Option<u64>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let mut passes = self.txn.mirror_passes(bucket)?;
         let times = passes.entry(name.into()).or_default();
         match completed_in_ms {
@@ -88,7 +91,7 @@ impl Context<'_> {
         {
             passes.remove(&oldest.clone());
         }
-        self.txn.put(keys::mirror_passes(bucket), &passes);
+        self.txn.put(keys::mirror_passes_key(bucket), &passes);
         Ok(())
     }
 }

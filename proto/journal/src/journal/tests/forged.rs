@@ -45,8 +45,8 @@ fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
 
-    let tail = crate::format::SEGMENT_HEADER + record(0, 100).size();
-    let start = tail + (crate::format::RECORD_FIXED + 4 + 4) as u64;
+    let tail = crate::format::SEGMENT_HEADER_BYTES + record(0, 100).size();
+    let start = tail + (crate::format::RECORD_FIXED_HEADER_BYTES + 4 + 4) as u64;
     let mut planted = forged_record(&copy, start);
     let room = (SEGMENT - start - 200) as usize;
     planted.payload = vec![planted.payload[0].slice(..room)];
@@ -68,7 +68,7 @@ fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32
         .unwrap();
     // The sync marker after the record, if any, did not reach the disk either.
     let end = tail + crate::format::record_size(4, room);
-    let rest = (SEGMENT - crate::format::SEGMENT_FOOTER - end) as usize;
+    let rest = (SEGMENT - crate::format::SEGMENT_FOOTER_BYTES - end) as usize;
     file.write_at(&[vec![0u8; rest].into()], end).unwrap();
     file.sync_all().unwrap();
 

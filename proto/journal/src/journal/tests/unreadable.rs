@@ -231,7 +231,7 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
     let gaps = |from: Option<u64>| {
         let replay_from = from.map(|segment| Position {
             segment,
-            offset: SEGMENT_HEADER,
+            offset: SEGMENT_HEADER_BYTES,
         });
         let options = Options {
             replay_from,

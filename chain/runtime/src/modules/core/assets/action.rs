@@ -82,7 +82,7 @@ impl Act {
 
     /// Decodes a body if it is an action of this module.
     pub fn of(body: &Body) -> Option<Self> {
-        act_in(ASSETS_MODULE, body)
+        decode_module_action(ASSETS_MODULE, body)
     }
 }
 

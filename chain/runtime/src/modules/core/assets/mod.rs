@@ -13,11 +13,11 @@ use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::settlement::{Escrow, begin_escrow, end_escrow, move_cover};
 
-const SCHEDULED: &str = "scheduled";
+const SCHEDULED_TRANSFERS_ACCOUNT: &str = "scheduled";
 
 /// Returns the module account that holds the units of scheduled transfers until they are due.
 pub(crate) fn scheduled_account() -> AccountId {
-    pot(ASSETS_MODULE, SCHEDULED)
+    pot(ASSETS_MODULE, SCHEDULED_TRANSFERS_ACCOUNT)
 }
 
 pub(crate) struct Assets;
@@ -92,7 +92,8 @@ impl Module for Assets {
                 }
 
                 context.check_account(&to)?;
-                let waiting = context.payee(ASSETS_MODULE, SCHEDULED);
+                let waiting =
+                    context.payable_module_account(ASSETS_MODULE, SCHEDULED_TRANSFERS_ACCOUNT);
                 context.transfer((&sender, &waiting), asset, units)?;
                 begin_escrow(
                     context,
@@ -117,7 +118,8 @@ impl Module for Assets {
                 let due = context
                     .cancel_named(Priority::User, Time(at_ms), &(sender, transaction))
                     .filter(|_| is_in_time);
-                let (asset, _, units): Self::Due = decoded(&due.ok_or(Error::NotScheduled)?)?;
+                let (asset, _, units): Self::Due =
+                    decode_payload(&due.ok_or(Error::NotScheduled)?)?;
 
                 end_escrow(
                     context,
@@ -128,7 +130,7 @@ impl Module for Assets {
                         until_ms: at_ms,
                     },
                 )?;
-                release(context, asset, sender, units)?;
+                pay_out_scheduled_transfer(context, asset, sender, units)?;
             }
         }
 
@@ -140,22 +142,27 @@ impl Module for Assets {
         if context.is_active(Rule::Freezes) {
             ensure(!context.is_suspended(&context.sender), Fault::Suspended)?;
         }
-        release(context, asset, to, units)
+        pay_out_scheduled_transfer(context, asset, to, units)
     }
 }
 
 /// Pays out a scheduled transfer. Before protocol 5, a frozen sender's transfer is refunded
 /// instead.
-fn release(context: &mut Context<'_, '_>, asset: AssetId, to: AccountId, units: u64) -> Outcome {
+fn pay_out_scheduled_transfer(
+    context: &mut Context<'_, '_>,
+    asset: AssetId,
+    to: AccountId,
+    units: u64,
+) -> Outcome {
     let to = if crate::members::is_frozen(context, &context.sender) {
         context.sender
     } else {
         to
     };
 
-    let pot = context.pot(SCHEDULED);
+    let pot = context.pot(SCHEDULED_TRANSFERS_ACCOUNT);
     match to == context.sender {
-        true => context.give_back(&pot, &to, asset, units)?,
+        true => context.return_to_owner(&pot, &to, asset, units)?,
         false => context.transfer((&pot, &to), asset, units)?,
     }
     move_cover(context, asset, context.sender, Some(to), units)

@@ -153,7 +153,7 @@ impl Act {
 
     /// Decodes a transaction body, or returns `None` if it is not a council action.
     pub fn of(body: &Body) -> Option<Self> {
-        act_in(COUNCIL_MODULE, body)
+        decode_module_action(COUNCIL_MODULE, body)
     }
 }
 
@@ -174,7 +174,7 @@ impl Action for Act {
                     message!(
                         "{name} to {value}",
                         name,
-                        value = parameter_value(name, *value)
+                        value = describe_parameter_value(name, *value)
                     )
                 });
                 say!("Set {changes}", changes = Part::list(changes))
@@ -233,11 +233,16 @@ impl Action for Act {
 }
 
 /// Returns a parameter's value with its description, which states the unit.
-fn parameter_value(name: &str, value: u64) -> Part {
+fn describe_parameter_value(name: &str, value: u64) -> Part {
     let known = wmall_ledger::Runtime::parameters(&crate::Modules)
         .iter()
         .find(|known| known.name == name);
     known.map_or(value.into(), |known| {
-        message!("{value} ({about})", value, about = Part::term(known.about)).into()
+        message!(
+            "{value} ({about})",
+            value,
+            about = Part::from_variant_name(known.about)
+        )
+        .into()
     })
 }

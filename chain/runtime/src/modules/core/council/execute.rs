@@ -6,9 +6,9 @@ use wmall_rbft::MAX_VALIDATORS;
 use super::action::{Ready, Support};
 use super::error::Error;
 use crate::modules::prelude::*;
-use crate::wmall::{faulty, is_handed_over};
+use crate::wmall::{faulty, has_council_handed_over};
 
-pub(super) fn upgrade(
+pub(super) fn upgrade_protocol(
     protocol: u16,
     support: &[Support],
     context: &mut Context<'_, '_>,
@@ -37,7 +37,7 @@ pub(super) fn upgrade(
     // upgrade. Tolerate up to F missing announcements then, so that a single validator cannot block
     // the upgrade.
     let keys = context.seats().keys;
-    let mut tolerated = if is_handed_over(context) {
+    let mut tolerated = if has_council_handed_over(context) {
         faulty(keys.len())
     } else {
         0
@@ -90,8 +90,8 @@ pub(super) fn change_validators(
 
 /// Registers every declared module account with the ledger, along with the payments that it
 /// accepts.
-pub(super) fn mark_accounts(context: &mut Context<'_, '_>) -> Result<(), Fault> {
-    crate::modules::accounts::declared().try_for_each(|(module, account)| {
-        context.mark_account(module, account.name, account.intake)
+pub(super) fn register_module_accounts(context: &mut Context<'_, '_>) -> Result<(), Fault> {
+    crate::modules::accounts::declared_module_accounts().try_for_each(|(module, account)| {
+        context.register_module_account(module, account.name, account.intake)
     })
 }

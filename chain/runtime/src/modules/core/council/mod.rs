@@ -10,7 +10,7 @@ use wmall_ledger::{BadGenesis, Genesis, Launch, council};
 
 pub use self::action::{Act, Ready, Support};
 use self::error::Error;
-use self::execute::{change_validators, upgrade};
+use self::execute::{change_validators, upgrade_protocol};
 use self::query::Query;
 use crate::modules::prelude::*;
 
@@ -34,7 +34,7 @@ impl Module for Council {
 
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&wmall_ledger::PREDECESSORS];
     type Act = Act;
-    /// The only scheduled action is the migration that calls `mark_accounts`.
+    /// The only scheduled action is the migration that calls `register_module_accounts`.
     type Due = ();
     type Event = ();
     type Query = Query;
@@ -50,7 +50,7 @@ impl Module for Council {
     ) -> Result<(), BadGenesis> {
         if Rule::ModuleAccounts.is_active(launch.protocol()) {
             launch.run(COUNCIL_MODULE, |context| {
-                execute::mark_accounts(context).map_err(|fault| fault.to_string())
+                execute::register_module_accounts(context).map_err(|fault| fault.to_string())
             })?;
         }
 
@@ -82,12 +82,12 @@ impl Module for Council {
     }
 
     fn run_due((): (), context: &mut Context<'_, '_>) -> Outcome {
-        Ok(execute::mark_accounts(context)?)
+        Ok(execute::register_module_accounts(context)?)
     }
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Upgrade { protocol, support } => upgrade(protocol, &support, context),
+            Act::Upgrade { protocol, support } => upgrade_protocol(protocol, &support, context),
             _ if context.sender != council() => Err(Code::NotCouncil.into()),
             Act::Membership { keys, joining } => change_validators(keys, &joining, context),
             Act::Parameters(next) => context

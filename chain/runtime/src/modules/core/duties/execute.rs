@@ -5,14 +5,14 @@ use wmall_rbft::{Evidence, Zip215};
 
 use super::action::Equivocation;
 use crate::modules::prelude::*;
-use crate::wmall::{Request, is_handed_over};
+use crate::wmall::{Request, has_council_handed_over};
 
 /// Name of the table that records validators caught equivocating.
-const EQUIVOCATIONS: &str = "equivocations";
+const EQUIVOCATIONS_TABLE: &str = "equivocations";
 
 /// Whether the state already records an equivocation by this validator in the epoch of the evidence.
 pub fn is_noted(state: &dyn State, evidence: &Evidence) -> Result<bool, StateError> {
-    Reader(state).has_entry(DUTIES_MODULE, EQUIVOCATIONS, &evidence_key(evidence))
+    Reader(state).has_entry(DUTIES_MODULE, EQUIVOCATIONS_TABLE, &evidence_key(evidence))
 }
 
 /// Returns the table key for evidence: one entry per epoch and validator index.
@@ -33,17 +33,17 @@ pub(super) fn record_evidence(bytes: &[u8], context: &mut Context<'_, '_>) -> Ou
 
     let entry_key = evidence_key(&evidence);
     if context
-        .read::<[u8; 32]>(DUTIES_MODULE, EQUIVOCATIONS, &entry_key)
+        .read::<[u8; 32]>(DUTIES_MODULE, EQUIVOCATIONS_TABLE, &entry_key)
         .is_none()
     {
         let id = context.id.0;
-        context.write(DUTIES_MODULE, EQUIVOCATIONS, &entry_key, &id);
+        context.write(DUTIES_MODULE, EQUIVOCATIONS_TABLE, &entry_key, &id);
         context.emit("equivocation".into(), entry_key);
 
         if let Some(key) = set
             .keys()
             .get(usize::from(evidence.seat.0))
-            .filter(|_| is_handed_over(context))
+            .filter(|_| has_council_handed_over(context))
         {
             Request::Punish(*key).send(context, GOV_MODULE)?;
         }

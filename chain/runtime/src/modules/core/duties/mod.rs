@@ -13,7 +13,7 @@ use self::execute::record_evidence;
 use crate::modules::prelude::*;
 
 /// Maximum payload size of a free system transaction, in bytes.
-const MAX_BYTES: usize = 1024;
+const MAX_FREE_PAYLOAD_BYTES: usize = 1024;
 
 pub(crate) struct Duties;
 
@@ -24,14 +24,14 @@ impl Module for Duties {
     const HAS_TOPICS: bool = true;
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = Equivocation;
     type Query = NoQuery;
     type Positions = NoPositions;
     type Section = NoSection;
 
     fn is_duty(unsigned: &Unsigned) -> bool {
-        unsigned.body.payload.len() <= MAX_BYTES
+        unsigned.body.payload.len() <= MAX_FREE_PAYLOAD_BYTES
     }
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

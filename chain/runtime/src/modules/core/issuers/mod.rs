@@ -50,7 +50,7 @@ impl Module for Issuers {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&ASSET_TERMS, &SYMBOLS];
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = Event;
     type Query = Query;
     type Positions = NoPositions;
@@ -63,7 +63,7 @@ impl Module for Issuers {
                 decimals,
                 terms,
             } => {
-                let is_valid_name = is_text(&name, MAX_NAME);
+                let is_valid_name = is_valid_text(&name, MAX_NAME);
                 if !is_valid_name || decimals > MAX_DECIMALS || terms.cap == Some(0) {
                     let reason = format!(
                         "an asset needs a name of 1 to {MAX_NAME} bytes without control characters, at most \

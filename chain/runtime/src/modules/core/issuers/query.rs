@@ -5,7 +5,7 @@ use wmall_ledger::{ASSET_TERMS, Asset, AssetTerms, FROZEN, SYMBOLS};
 use crate::modules::prelude::*;
 
 /// Maximum number of assets in the response to a query.
-const PAGE: usize = 1000;
+const MAX_ASSETS_PER_PAGE: usize = 1000;
 
 /// An asset with its id and its terms.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -67,7 +67,9 @@ impl ModuleQuery for Query {
                     .map_or(Ok(None), |id| asset_info(state, id))?,
             ),
             Self::Assets { from } => {
-                let ids = (from..state.asset_count()?).take(PAGE).map(AssetId);
+                let ids = (from..state.asset_count()?)
+                    .take(MAX_ASSETS_PER_PAGE)
+                    .map(AssetId);
                 Response::Assets(
                     ids.filter_map(|id| asset_info(state, id).transpose())
                         .collect::<Result<_, _>>()?,

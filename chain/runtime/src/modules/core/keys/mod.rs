@@ -13,7 +13,7 @@ impl Module for Keys {
     const SINCE: u16 = 1;
 
     type Act = SetKeys;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = ();
     type Query = NoQuery;
     type Positions = NoPositions;
@@ -35,7 +35,8 @@ impl Module for Keys {
                 reader_key: None,
                 address_key: None,
             };
-            call(context, RECOVERY_MODULE, &notice).and_then(|()| notice.announce(context))
+            call_module(context, RECOVERY_MODULE, &notice)
+                .and_then(|()| notice.notify_modules(context))
         } else {
             Ok(())
         }
@@ -53,16 +54,16 @@ pub(crate) struct KeyReplaced {
 
 impl KeyReplaced {
     /// Sends the notice to the `private`, `mall` and `credentials` modules.
-    pub(crate) fn announce(&self, context: &mut Context<'_, '_>) -> Outcome {
+    pub(crate) fn notify_modules(&self, context: &mut Context<'_, '_>) -> Outcome {
         [PRIVATE_MODULE, MALL_MODULE, CREDENTIALS_MODULE]
             .into_iter()
-            .try_for_each(|module| call(context, module, self))
+            .try_for_each(|module| call_module(context, module, self))
     }
 
     /// Decodes a notice, which only the `keys` and `recovery` modules may send.
     pub(crate) fn from_request(caller: u16, request: &[u8]) -> Outcome<Self> {
         if [KEYS_MODULE, RECOVERY_MODULE].contains(&caller) {
-            decoded(request)
+            decode_payload(request)
         } else {
             Err(Fault::Forbidden.into())
         }

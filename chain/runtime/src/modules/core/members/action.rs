@@ -2,7 +2,7 @@
 
 use super::state::{Member, Right, Role, Status};
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 /// The module's name, which is the topic of its events.
 pub(super) const NAME: &str = "members";
@@ -75,14 +75,14 @@ impl Action for Act {
                 deposit,
                 account,
             } => {
-                let roles = Part::list(roles.iter().map(Part::term));
+                let roles = Part::list(roles.iter().map(Part::from_variant_name));
                 match deposit {
                     0 => say!("[Admit|Admitted] {name} as {roles}", name, roles),
                     _ => say!(
                         "[Admit|Admitted] {name} as {roles}, with a deposit of {deposit}",
                         name,
                         roles,
-                        deposit = in_point(deposit)
+                        deposit = point_amount_part(deposit)
                     ),
                 }
                 .note("account", account)
@@ -91,14 +91,14 @@ impl Action for Act {
                 say!(
                     "Set the status of {account} to {status}",
                     account,
-                    status = Part::term(status)
+                    status = Part::from_variant_name(status)
                 )
             }
             Self::Delegate { account, right, .. } => {
                 say!(
                     "[Add|Added] {account} to the {right} staff",
                     account,
-                    right = Part::term(right)
+                    right = Part::from_variant_name(right)
                 )
             }
             Self::Dismiss { account } => say!("[Remove|Removed] {account} from the staff", account),

@@ -11,13 +11,14 @@ use super::error::Error;
 use super::freezes;
 use super::parameters::SPONSOR_QUOTA;
 use super::state::{
-    DISMISSED, GRANTS, IDLE_STAFF, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member,
-    ROSTER, Right, Role, SPONSORED, STAFF, Staff, Status,
+    DAILY_SPONSORED_UNITS, DEPARTURE_TIMES_MS, LAST_MEMBER_ID, MAX_MEMBER_NAME, MAX_STAFF,
+    MEMBER_ACCOUNTS_BY_ID, MEMBERS, Member, PERMIT_GRANT_COUNTS, Right, Role, STAFF,
+    STAFF_DISMISSAL_TIMES_MS, STAFF_PERMITS_WITHDRAWN, Staff, Status,
 };
 use crate::framework::positions::all::first_debt;
 use crate::modules::prelude::*;
 
-pub(crate) fn member(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
+pub(crate) fn require_member(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
     context
         .get(&MEMBERS, account)
         .ok_or(Error::NotMember.into())
@@ -29,26 +30,27 @@ pub(crate) fn active_member(
     account: &AccountId,
     role: Role,
 ) -> Outcome<Member> {
-    member(context, account).and_then(|member| member.check_active_as(role).map(|()| member))
+    require_member(context, account)
+        .and_then(|member| member.check_active_as(role).map(|()| member))
 }
 
 /// Returns the sender if it is an active member, of any role.
 pub(crate) fn active_sender(context: &Context<'_, '_>) -> Outcome<Member> {
-    let member = member(context, &context.sender)?;
+    let member = require_member(context, &context.sender)?;
     ensure(member.status == Status::Active, Error::MemberNotActive).map(|()| member)
 }
 
 /// Returns a merchant of any status, if the sender is that merchant or its staff with `right`.
-pub(crate) fn authorize(
+pub(crate) fn authorize_merchant_or_staff(
     context: &Context<'_, '_>,
     merchant: &AccountId,
     right: Right,
 ) -> Outcome<Member> {
-    let member = member(context, merchant)?;
+    let member = require_member(context, merchant)?;
     let sender = context.sender;
     let is_authorized = sender == *merchant
         || member
-            .staff(context, &sender)
+            .find_staff(context, &sender)
             .is_some_and(|staff| staff.right == right);
     if is_authorized && sender != *merchant && context.is_active(Rule::Suspensions) {
         member.check_not_frozen(context)?;
@@ -70,7 +72,7 @@ pub(crate) fn charge_daily_limit(
     if context.sender == *merchant || units == 0 {
         return Ok(());
     }
-    call(
+    call_module(
         context,
         MEMBERS_MODULE,
         &Request::Spend {
@@ -82,7 +84,7 @@ pub(crate) fn charge_daily_limit(
 
 /// Refills an account's allowance. The caller must bound how often that happens.
 pub(crate) fn refill_allowance(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
-    call(context, MEMBERS_MODULE, &Request::Refill(account))
+    call_module(context, MEMBERS_MODULE, &Request::Refill(account))
 }
 
 /// A request from another module.
@@ -100,19 +102,27 @@ fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     context.check_not_reserved(account)?;
 
     let (count, had_permit) = context
-        .get(&GRANTS, account)
+        .get(&PERMIT_GRANT_COUNTS, account)
         .unwrap_or_else(|| (0, context.get(&PERMITS, account).is_some()));
-    context.put(&GRANTS, account, &(count.saturating_add(1), had_permit));
+    context.put(
+        &PERMIT_GRANT_COUNTS,
+        account,
+        &(count.saturating_add(1), had_permit),
+    );
     Ok(context.set_permit(account, true)?)
 }
 
 /// Undoes one `grant_permit`. Releasing the last grant removes the permit, unless the account had
 /// it before the first grant.
 fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
-    match context.get(&GRANTS, account) {
-        Some((count @ 2.., had)) => context.put(&GRANTS, account, &(count.saturating_sub(1), had)),
+    match context.get(&PERMIT_GRANT_COUNTS, account) {
+        Some((count @ 2.., had)) => context.put(
+            &PERMIT_GRANT_COUNTS,
+            account,
+            &(count.saturating_sub(1), had),
+        ),
         Some((_, had)) => {
-            context.delete(&GRANTS, account);
+            context.delete(&PERMIT_GRANT_COUNTS, account);
             if !had {
                 context.set_permit(account, false)?;
             }
@@ -134,23 +144,29 @@ fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     }
 
     if member.status == Status::Revoked {
-        context.put(&LEFT_MS, &member.account, &now_ms);
+        context.put(&DEPARTURE_TIMES_MS, &member.account, &now_ms);
         // Return early, so that revoking a suspended member does not unfreeze its account.
         return Ok(());
     }
 
-    context.delete(&LEFT_MS, &member.account);
+    context.delete(&DEPARTURE_TIMES_MS, &member.account);
     Ok(context.set_suspended(&member.account, member.status == Status::Suspended)?)
 }
 
-pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units: u32) -> Outcome {
+pub(super) fn sponsor_allowance(
+    context: &mut Context<'_, '_>,
+    account: &AccountId,
+    units: u32,
+) -> Outcome {
     let sponsor = context.sender;
     context.get(&PERMITS, &sponsor).ok_or(Fault::NotPermitted)?;
     context.check_account(account)?;
-    require(context, units > 0, AMOUNT_RULE)?;
+    require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
 
     let granted = context.grant_allowance(account, units.into())?;
-    let (mut day, mut used) = context.get(&SPONSORED, &sponsor).unwrap_or_default();
+    let (mut day, mut used) = context
+        .get(&DAILY_SPONSORED_UNITS, &sponsor)
+        .unwrap_or_default();
     if !try_add_to_daily_total(
         &mut day,
         &mut used,
@@ -161,35 +177,41 @@ pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units:
         return Err(Error::SponsorQuota.into());
     }
 
-    context.put(&SPONSORED, &sponsor, &(day, used));
+    context.put(&DAILY_SPONSORED_UNITS, &sponsor, &(day, used));
     Ok(())
 }
 
-fn has_idle_staff(context: &Context<'_, '_>, member: &Member) -> bool {
-    context.is_active(Rule::Suspensions) && context.get(&IDLE_STAFF, &member.account).is_some()
+fn are_staff_permits_withdrawn(context: &Context<'_, '_>, member: &Member) -> bool {
+    context.is_active(Rule::Suspensions)
+        && context
+            .get(&STAFF_PERMITS_WITHDRAWN, &member.account)
+            .is_some()
 }
 
 /// Withdraws the permits of a suspended member's staff, and restores them when the suspension ends.
 fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
-    let change = match (member.is_frozen(context), has_idle_staff(context, member)) {
+    let change = match (
+        member.is_frozen(context),
+        are_staff_permits_withdrawn(context, member),
+    ) {
         (true, false) => {
-            context.put(&IDLE_STAFF, &member.account, &true);
+            context.put(&STAFF_PERMITS_WITHDRAWN, &member.account, &true);
             release_permit
         }
         (false, true) => {
-            context.delete(&IDLE_STAFF, &member.account);
+            context.delete(&STAFF_PERMITS_WITHDRAWN, &member.account);
             grant_permit
         }
         _ => return Ok(()),
     };
 
     context
-        .scan(&STAFF, positions(member.id, 0), MAX_STAFF)
+        .scan(&STAFF, group_range_from(member.id, 0), MAX_STAFF)
         .iter()
         .try_for_each(|(_, staff)| change(context, &staff.account))
 }
 
-fn save(context: &mut Context<'_, '_>, member: Member) -> Outcome {
+fn save_member(context: &mut Context<'_, '_>, member: Member) -> Outcome {
     if context.is_active(Rule::Suspensions) {
         if !context.is_active(Rule::Freezes) {
             enforce_status(context, &member)?;
@@ -202,10 +224,10 @@ fn save(context: &mut Context<'_, '_>, member: Member) -> Outcome {
     Ok(())
 }
 
-pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcome {
+pub(super) fn admit_member(context: &mut Context<'_, '_>, mut member: Member) -> Outcome {
     require(
         context,
-        is_text(&member.name, MAX_MEMBER_NAME),
+        is_valid_text(&member.name, MAX_MEMBER_NAME),
         "a member's name has 1 to 64 bytes, without control characters",
     )?;
 
@@ -225,37 +247,41 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
         member.id = known.id;
     } else {
         member.id = context
-            .get(&LAST_ID, &())
+            .get(&LAST_MEMBER_ID, &())
             .unwrap_or(0)
             .checked_add(1)
             .ok_or(Code::Overflow)?;
-        context.put(&LAST_ID, &(), &member.id);
-        context.put(&ROSTER, &Position(member.id.into()), &member.account);
+        context.put(&LAST_MEMBER_ID, &(), &member.id);
+        context.put(
+            &MEMBER_ACCOUNTS_BY_ID,
+            &Position(member.id.into()),
+            &member.account,
+        );
     }
 
     if context.is_active(Rule::Freezes) {
-        context.delete(&LEFT_MS, &member.account);
-        member.status = freezes::status(context, &member.account, false);
+        context.delete(&DEPARTURE_TIMES_MS, &member.account);
+        member.status = freezes::derive_member_status(context, &member.account, false);
     }
-    save(context, member)
+    save_member(context, member)
 }
 
 /// Returns the suspended and revoked members. Only the first 4,096 members are searched, so that
 /// one transaction can read them.
 pub(crate) fn inactive_members(context: &Context<'_, '_>) -> Vec<AccountId> {
-    let count = context.get(&LAST_ID, &()).unwrap_or(0).min(4096);
+    let count = context.get(&LAST_MEMBER_ID, &()).unwrap_or(0).min(4096);
     let accounts = context
-        .scan(&ROSTER, 0..=count.into(), count as usize)
+        .scan(&MEMBER_ACCOUNTS_BY_ID, 0..=count.into(), count as usize)
         .into_iter()
         .map(|(_, account)| account);
     accounts
         .filter(|account| {
-            member(context, account).is_ok_and(|member| member.status != Status::Active)
+            require_member(context, account).is_ok_and(|member| member.status != Status::Active)
         })
         .collect()
 }
 
-fn already_revoked(context: &mut Context<'_, '_>) -> Failure {
+fn already_revoked_error(context: &mut Context<'_, '_>) -> Failure {
     context.reject(
         Error::MemberNotActive.into(),
         "the member is revoked; only a new admission changes that",
@@ -263,15 +289,15 @@ fn already_revoked(context: &mut Context<'_, '_>) -> Failure {
 }
 
 fn revoke_rights(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
-    for (_, staff) in context.scan(&STAFF, positions(member.id, 0), MAX_STAFF) {
-        dismiss(context, member, staff.account)?;
+    for (_, staff) in context.scan(&STAFF, group_range_from(member.id, 0), MAX_STAFF) {
+        dismiss_staff(context, member, staff.account)?;
     }
     release_permit(context, &member.account)
 }
 
 pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
     if !context.is_active(Rule::Freezes) {
-        return replace_status(context, member, status);
+        return set_status_before_protocol_5(context, member, status);
     }
 
     let account = member.account;
@@ -279,21 +305,26 @@ pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: 
     match status {
         Status::Suspended => freezes::freeze(context, &account, false)?,
         Status::Active if member.is_frozen(context) => freezes::unfreeze(context, &account)?,
-        _ if had_left => return Err(already_revoked(context)),
+        _ if had_left => return Err(already_revoked_error(context)),
         Status::Active => {}
         Status::Revoked => {
             revoke_rights(context, &member)?;
-            context.put(&LEFT_MS, &account, &{ context.time.0 });
+            context.put(&DEPARTURE_TIMES_MS, &account, &{ context.time.0 });
         }
     }
 
-    let status = freezes::status(context, &account, had_left || status == Status::Revoked);
-    save(context, Member { status, ..member })
+    let status =
+        freezes::derive_member_status(context, &account, had_left || status == Status::Revoked);
+    save_member(context, Member { status, ..member })
 }
 
 /// Sets a member's status before protocol 5, where a suspension overwrites the status instead of
 /// being a separate flag.
-fn replace_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
+fn set_status_before_protocol_5(
+    context: &mut Context<'_, '_>,
+    member: Member,
+    status: Status,
+) -> Outcome {
     if member.status == Status::Revoked
         && status == Status::Suspended
         && context.is_active(Rule::Suspensions)
@@ -302,17 +333,17 @@ fn replace_status(context: &mut Context<'_, '_>, member: Member, status: Status)
         // escape the freeze by leaving the consortium.
         grant_permit(context, &member.account)?;
     } else if member.status == Status::Revoked {
-        return Err(already_revoked(context));
+        return Err(already_revoked_error(context));
     }
 
     if status == Status::Revoked {
         revoke_rights(context, &member)?;
     }
-    save(context, Member { status, ..member })
+    save_member(context, Member { status, ..member })
 }
 
-pub(super) fn leave(context: &mut Context<'_, '_>) -> Outcome {
-    let member = member(context, &context.sender)?;
+pub(super) fn leave_consortium(context: &mut Context<'_, '_>) -> Outcome {
+    let member = require_member(context, &context.sender)?;
     member.check_not_frozen(context)?;
 
     if context.is_active(Rule::SettleBeforeLeaving)
@@ -328,7 +359,7 @@ pub(super) fn leave(context: &mut Context<'_, '_>) -> Outcome {
     set_status(context, member, Status::Revoked)
 }
 
-pub(super) fn delegate(
+pub(super) fn grant_staff_right(
     context: &mut Context<'_, '_>,
     account: AccountId,
     right: Right,
@@ -341,10 +372,10 @@ pub(super) fn delegate(
         "a merchant cannot be its own staff",
     )?;
 
-    let known = merchant.staff(context, &account);
+    let known = merchant.find_staff(context, &account);
     if known.is_none() {
         let count = context
-            .scan(&STAFF, positions(merchant.id, 0), MAX_STAFF)
+            .scan(&STAFF, group_range_from(merchant.id, 0), MAX_STAFF)
             .len();
         require(
             context,
@@ -381,22 +412,24 @@ pub(super) fn delegate(
     Ok(())
 }
 
-pub(super) fn dismiss(
+pub(super) fn dismiss_staff(
     context: &mut Context<'_, '_>,
     merchant: &Member,
     account: AccountId,
 ) -> Outcome {
     require(
         context,
-        merchant.staff(context, &account).is_some(),
+        merchant.find_staff(context, &account).is_some(),
         "this account is not on the merchant's staff",
     )?;
 
     context.delete(&STAFF, &merchant.staff_position(&account));
     if context.is_active(Rule::KeyHistory) {
-        context.put(&DISMISSED, &merchant.staff_position(&account), &{
-            context.time.0
-        });
+        context.put(
+            &STAFF_DISMISSAL_TIMES_MS,
+            &merchant.staff_position(&account),
+            &{ context.time.0 },
+        );
     }
 
     emit(
@@ -409,7 +442,7 @@ pub(super) fn dismiss(
         },
     );
 
-    if has_idle_staff(context, merchant) {
+    if are_staff_permits_withdrawn(context, merchant) {
         Ok(())
     } else {
         release_permit(context, &account)
@@ -420,7 +453,7 @@ pub(super) fn dismiss(
 /// False before protocol 4.
 pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bool {
     context.is_active(Rule::Suspensions)
-        && member(context, account).is_ok_and(|member| member.is_frozen(context))
+        && require_member(context, account).is_ok_and(|member| member.is_frozen(context))
 }
 
 /// Whether payments that an account has arranged must stop, because its key or its membership is suspended.

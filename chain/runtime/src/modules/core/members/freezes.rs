@@ -5,7 +5,7 @@
 
 use wmall_ledger::{FREEZES, Freeze};
 
-use super::state::{LEFT_MS, Member, Status};
+use super::state::{DEPARTURE_TIMES_MS, Member, Status};
 use crate::modules::prelude::*;
 use crate::points::PROGRAMS;
 
@@ -45,16 +45,24 @@ fn freeze_since(
 pub(super) fn unfreeze(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     if let Some((freeze, left_ms)) = context
         .get(&FREEZES, account)
-        .zip(context.get(&LEFT_MS, account))
+        .zip(context.get(&DEPARTURE_TIMES_MS, account))
     {
         let frozen_ms = context.time.0.saturating_sub(freeze.since_ms.max(left_ms));
-        context.put(&LEFT_MS, account, &left_ms.saturating_add(frozen_ms));
+        context.put(
+            &DEPARTURE_TIMES_MS,
+            account,
+            &left_ms.saturating_add(frozen_ms),
+        );
     }
     Ok(context.unfreeze(account)?)
 }
 
 /// Derives a member's status from whether it has left and whether it is frozen.
-pub(super) fn status(context: &Context<'_, '_>, account: &AccountId, has_left: bool) -> Status {
+pub(super) fn derive_member_status(
+    context: &Context<'_, '_>,
+    account: &AccountId,
+    has_left: bool,
+) -> Status {
     match (has_left, context.is_suspended(account)) {
         (true, _) => Status::Revoked,
         (false, true) => Status::Suspended,

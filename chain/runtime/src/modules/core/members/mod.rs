@@ -13,15 +13,15 @@ use wmall_ledger::council;
 pub use self::action::Act;
 use self::action::{Event, NAME};
 pub(crate) use self::error::Error;
-use self::execute::{Request, admit, delegate, dismiss, set_status};
+use self::execute::{Request, admit_member, dismiss_staff, grant_staff_right, set_status};
 pub(crate) use self::execute::{
-    active_member, active_sender, authorize, charge_daily_limit, inactive_members, is_frozen,
-    is_suspended, member, refill_allowance,
+    active_member, active_sender, authorize_merchant_or_staff, charge_daily_limit,
+    inactive_members, is_frozen, is_suspended, refill_allowance, require_member,
 };
 use self::query::Query;
 pub use self::query::{Offices, offices};
 use self::state::STAFF;
-pub(crate) use self::state::{DATA_PROVIDERS, LEFT_MS, ROSTER};
+pub(crate) use self::state::{DATA_PROVIDERS, DEPARTURE_TIMES_MS, MEMBER_ACCOUNTS_BY_ID};
 pub use self::state::{MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, Right, Role, Staff, Status};
 use crate::modules::prelude::*;
 
@@ -55,7 +55,7 @@ impl Module for Members {
                 name,
                 roles,
                 deposit,
-            } => admit(
+            } => admit_member(
                 context,
                 Member {
                     account,
@@ -67,19 +67,19 @@ impl Module for Members {
                 },
             ),
             Act::SetStatus { account, status } => {
-                set_status(context, member(context, &account)?, status)
+                set_status(context, require_member(context, &account)?, status)
             }
             Act::Delegate {
                 account,
                 right,
                 daily_limit,
-            } => delegate(context, account, right, daily_limit),
-            Act::Sponsor { account, units } => execute::sponsor(context, &account, units),
+            } => grant_staff_right(context, account, right, daily_limit),
+            Act::Sponsor { account, units } => execute::sponsor_allowance(context, &account, units),
             Act::SetDataProvider {
                 account,
                 is_admitted,
             } => {
-                let at = Position(member(context, &account)?.id.into());
+                let at = Position(require_member(context, &account)?.id.into());
                 if is_admitted {
                     context.put(&DATA_PROVIDERS, &at, &account)
                 } else {
@@ -87,9 +87,9 @@ impl Module for Members {
                 }
                 Ok(())
             }
-            Act::Leave => execute::leave(context),
+            Act::Leave => execute::leave_consortium(context),
             Act::Dismiss { account } => {
-                dismiss(context, &member(context, &context.sender)?, account)
+                dismiss_staff(context, &require_member(context, &context.sender)?, account)
             }
         }
     }
@@ -101,7 +101,7 @@ impl Module for Members {
             return Err(Fault::Forbidden.into());
         }
 
-        let (merchant, units) = match decoded(request)? {
+        let (merchant, units) = match decode_payload(request)? {
             Request::Spend { merchant, units } => (merchant, units),
             Request::Refill(account) => {
                 context.grant_allowance(&account, context.parameter(&wmall_ledger::ALLOWANCE))?;
@@ -109,9 +109,9 @@ impl Module for Members {
             }
         };
 
-        let merchant = member(context, &merchant)?;
+        let merchant = require_member(context, &merchant)?;
         let mut staff = merchant
-            .staff(context, &context.sender)
+            .find_staff(context, &context.sender)
             .ok_or(Error::NoRight)?;
         if !try_add_to_daily_total(
             &mut staff.day,

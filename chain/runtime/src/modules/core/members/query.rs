@@ -3,10 +3,11 @@
 use wmall_ledger::{FREEZES, Freeze, PERMITS, RESTRICTED, RETIRED_KEYS, SUSPENDED, council};
 
 use super::state::{
-    DISMISSED, GRANTS, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role, STAFF, Staff, Status,
+    MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, Member, PERMIT_GRANT_COUNTS, Right, Role, STAFF,
+    STAFF_DISMISSAL_TIMES_MS, Staff, Status,
 };
 use crate::framework::positions::OpenPositions;
-use crate::framework::positions::all::of_account;
+use crate::framework::positions::all::open_positions_of;
 use crate::modules::prelude::*;
 use crate::wmall::HANDED_OVER;
 
@@ -97,10 +98,10 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
         || state.account(&council())?.is_some_and(has_key)
             && state.get(&HANDED_OVER, &())?.is_none();
 
-    // `GRANTS` counts one for each merchant that employs the account, and one for its own
+    // `PERMIT_GRANT_COUNTS` counts one for each merchant that employs the account, and one for its own
     // membership. That gives the number of employers, so the search can stop once all are found.
     let grants = state
-        .get(&GRANTS, account)?
+        .get(&PERMIT_GRANT_COUNTS, account)?
         .map_or(0, |(count, _)| count as usize);
     let posts = grants.saturating_sub(
         member
@@ -110,13 +111,13 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
 
     let mut merchants = Vec::new();
     for (Position(id), merchant) in state.scan(
-        &ROSTER,
+        &MEMBER_ACCOUNTS_BY_ID,
         0..=u32::MAX.into(),
         if posts > 0 { MAX_SEARCHED } else { 0 },
     )? {
         let staff = state.get(
             &STAFF,
-            &position(id as u32, u128::from_be_bytes(account.prefix())),
+            &position_in_group(id as u32, u128::from_be_bytes(account.prefix())),
         )?;
         merchants.extend(
             staff
@@ -154,7 +155,12 @@ impl ModuleQuery for Query {
         Ok(match self {
             Self::Member(account) => Response::Member(state.get(&MEMBERS, &account)?),
             Self::Members { from } => {
-                let accounts = page(state, &ROSTER, from.into()..=u32::MAX.into(), PAGE)?;
+                let accounts = read_page(
+                    state,
+                    &MEMBER_ACCOUNTS_BY_ID,
+                    from.into()..=u32::MAX.into(),
+                    PAGE,
+                )?;
                 let members = accounts
                     .iter()
                     .filter_map(|account| state.get(&MEMBERS, account).transpose());
@@ -195,22 +201,22 @@ impl ModuleQuery for Query {
             Self::Staff(merchant) => {
                 // Return only `Till` and `Finance` staff, because clients of release 0.2.0 cannot
                 // decode any other right.
-                let mut staff = staff(state, &merchant)?;
+                let mut staff = list_staff(state, &merchant)?;
                 staff.retain(|staff| matches!(staff.right, Right::Till | Right::Finance));
                 Response::Staff(staff)
             }
-            Self::AllStaff(merchant) => Response::Staff(staff(state, &merchant)?),
+            Self::AllStaff(merchant) => Response::Staff(list_staff(state, &merchant)?),
             Self::Positions { account, at_ms } => {
-                Response::Positions(of_account(state, account, at_ms)?)
+                Response::Positions(open_positions_of(state, account, at_ms)?)
             }
             Self::Frozen => Response::Frozen(state.get(&SUSPENDED, &())?.unwrap_or_default()),
         })
     }
 }
 
-fn staff(state: Reader<'_>, merchant: &AccountId) -> Read<Vec<Staff>> {
+fn list_staff(state: Reader<'_>, merchant: &AccountId) -> Read<Vec<Staff>> {
     let id = state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id);
-    page(state, &STAFF, positions(id, 0), MAX_STAFF)
+    read_page(state, &STAFF, group_range_from(id, 0), MAX_STAFF)
 }
 
 /// Returns an account's current freeze, if it had started by this time.
@@ -261,7 +267,7 @@ fn could_sign_at(
         .get(&STAFF, &post)?
         .is_some_and(|staff| staff.account == author)
         || state
-            .get(&DISMISSED, &post)?
+            .get(&STAFF_DISMISSAL_TIMES_MS, &post)?
             .is_some_and(|until_ms| at_ms < until_ms);
     Ok(was_staff && freeze_at(state, &account, at_ms)?.is_none())
 }

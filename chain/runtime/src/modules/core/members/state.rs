@@ -11,26 +11,31 @@ pub const MAX_STAFF: usize = 256;
 pub const MEMBERS: Table<AccountId, Member> = Table::new(MEMBERS_MODULE, "members");
 
 /// The members' accounts, by id.
-pub(crate) const ROSTER: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "roster");
+pub(crate) const MEMBER_ACCOUNTS_BY_ID: Table<Position, AccountId> =
+    Table::new(MEMBERS_MODULE, "roster");
 /// The accounts of the data providers, by member id. This is a table because clients of 0.2.0 could
 /// not decode a new [`Role`].
 pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> =
     Table::new(MEMBERS_MODULE, "data-providers");
 /// The time at which each revoked member left. Needs protocol 4.
-pub(crate) const LEFT_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
+pub(crate) const DEPARTURE_TIMES_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
 /// For each account that raises others' allowances: the last UTC day on which it did, and the total
 /// units that it granted on that day.
-pub(super) const SPONSORED: Table<AccountId, (u64, u64)> = Table::new(MEMBERS_MODULE, "sponsored");
+pub(super) const DAILY_SPONSORED_UNITS: Table<AccountId, (u64, u64)> =
+    Table::new(MEMBERS_MODULE, "sponsored");
 /// The time at which each former staff key was removed, by its position in `STAFF`. Needs protocol
 /// 5.
-pub(super) const DISMISSED: Table<Position, u64> = Table::new(MEMBERS_MODULE, "dismissed");
-pub(super) const LAST_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
+pub(super) const STAFF_DISMISSAL_TIMES_MS: Table<Position, u64> =
+    Table::new(MEMBERS_MODULE, "dismissed");
+pub(super) const LAST_MEMBER_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
 pub(super) const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
 /// A reference count for each permit that this module has granted: how many memberships and staff
 /// jobs the account has, and whether it already had a permit before the first of them.
-pub(super) const GRANTS: Table<AccountId, (u32, bool)> = Table::new(MEMBERS_MODULE, "grants");
+pub(super) const PERMIT_GRANT_COUNTS: Table<AccountId, (u32, bool)> =
+    Table::new(MEMBERS_MODULE, "grants");
 /// The suspended members whose staff have lost their permits.
-pub(super) const IDLE_STAFF: Table<AccountId, bool> = Table::new(MEMBERS_MODULE, "idle_staff");
+pub(super) const STAFF_PERMITS_WITHDRAWN: Table<AccountId, bool> =
+    Table::new(MEMBERS_MODULE, "idle_staff");
 
 /// A kind of business.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -123,10 +128,14 @@ impl Member {
     }
 
     pub(super) fn staff_position(&self, account: &AccountId) -> Position {
-        position(self.id, u128::from_be_bytes(account.prefix()))
+        position_in_group(self.id, u128::from_be_bytes(account.prefix()))
     }
 
-    pub(super) fn staff(&self, context: &Context<'_, '_>, account: &AccountId) -> Option<Staff> {
+    pub(super) fn find_staff(
+        &self,
+        context: &Context<'_, '_>,
+        account: &AccountId,
+    ) -> Option<Staff> {
         context
             .get(&STAFF, &self.staff_position(account))
             .filter(|staff| staff.account == *account)

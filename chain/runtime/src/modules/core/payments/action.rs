@@ -85,7 +85,7 @@ impl Act {
 
     /// Decodes a body if it is an action of this module.
     pub fn of(body: &Body) -> Option<Self> {
-        act_in(PAYMENTS_MODULE, body)
+        decode_module_action(PAYMENTS_MODULE, body)
     }
 }
 
@@ -143,7 +143,7 @@ impl Action for Act {
         };
 
         let Note { memo, reference } = self.note().cloned().unwrap_or_default();
-        sentence.note("memo", memo).reference(&reference)
+        sentence.note("memo", memo).with_reference(&reference)
     }
 
     fn named(self) -> Vec<AccountId> {

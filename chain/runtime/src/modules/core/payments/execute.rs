@@ -5,7 +5,7 @@ use wmall_ledger::HoldTerms;
 use super::action::{Act, Event, NAME, content_hash};
 use super::error::Error;
 use super::parameters::MAX_HOLD_DAYS;
-use super::state::{MAX_REFERENCE, REFERENCE_RULE, REFERENCES, Referenced};
+use super::state::{INVALID_REFERENCE_MESSAGE, MAX_REFERENCE, REFERENCES, Referenced};
 use crate::issuers::check_issuer;
 use crate::members::is_suspended;
 use crate::modules::prelude::*;
@@ -64,7 +64,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         Act::Void { hold }
             if is_suspended(context, &sender) && context.hold(hold)?.payer == sender =>
         {
-            void(context, hold)?
+            void_hold(context, hold)?
         }
         Act::Capture { hold, .. }
             if context.is_active(Rule::Suspensions)
@@ -98,13 +98,13 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
             )?;
             move_cover(context, asset, payer, Some(sender), units)?;
         }
-        Act::Void { hold } => void(context, hold)?,
+        Act::Void { hold } => void_hold(context, hold)?,
     }
 
     Ok(None)
 }
 
-fn void(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
+fn void_hold(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
     if context.is_active(Rule::Cover) {
         let HoldTerms {
             payer,
@@ -156,11 +156,15 @@ pub(crate) fn once_per_reference(
         return action(context);
     }
 
-    require(context, is_text(reference, MAX_REFERENCE), REFERENCE_RULE)?;
+    require(
+        context,
+        is_valid_text(reference, MAX_REFERENCE),
+        INVALID_REFERENCE_MESSAGE,
+    )?;
     let is_new = context
         .get(&REFERENCES, &(context.sender, reference.into()))
         .is_none();
-    call(
+    call_module(
         context,
         PAYMENTS_MODULE,
         &(reference, content_hash(content)),

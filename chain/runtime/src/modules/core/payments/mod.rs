@@ -22,7 +22,7 @@ pub(crate) use self::execute::once_per_reference;
 use self::execute::{apply, use_reference};
 pub use self::query::OpenHold;
 use self::query::Query;
-pub(crate) use self::state::REFERENCE_RULE;
+pub(crate) use self::state::INVALID_REFERENCE_MESSAGE;
 pub use self::state::{MAX_MEMO, MAX_REFERENCE, REFERENCES, Referenced};
 use crate::modules::prelude::*;
 
@@ -43,7 +43,7 @@ impl Module for Payments {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&REFERENCES];
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = Event;
     type Query = Query;
     type Positions = Self;
@@ -53,7 +53,7 @@ impl Module for Payments {
         let Note { memo, reference } = act.note().cloned().unwrap_or_default();
         if [(&memo, MAX_MEMO), (&reference, MAX_REFERENCE)]
             .iter()
-            .any(|(text, max)| !text.is_empty() && !is_text(text, *max))
+            .any(|(text, max)| !text.is_empty() && !is_valid_text(text, *max))
         {
             let reason = format!(
                 "a memo has at most {MAX_MEMO} bytes and a reference {MAX_REFERENCE}, without control characters"
@@ -71,7 +71,7 @@ impl Module for Payments {
 
     /// Records a reference of the sender on behalf of any other module; see `once_per_reference`.
     fn serve(_: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let (reference, content) = decoded(request)?;
+        let (reference, content) = decode_payload(request)?;
         use_reference(context, reference, content, |_| Ok(None))
     }
 

@@ -14,12 +14,12 @@ impl Positions for Payments {
         for (Position(id), wmall_ledger::Hold { terms, .. }) in holds {
             let hold = id as u64;
             let description = message!("Hold {hold} for {to}", hold, to = terms.payee);
-            let void = listing.if_frozen(&terms.payer, Act::Void { hold }.body());
+            let void = listing.action_if_frozen(&terms.payer, Act::Void { hold }.body());
 
             let position = OpenPosition::new(description, terms.asset, terms.units)
-                .outgoing()
-                .closed_by(void)
-                .due(terms.until_ms);
+                .mark_as_outgoing()
+                .with_closing_action(void)
+                .with_due_time(terms.until_ms);
             listing.add(terms.payer, held(), position);
         }
         Ok(())

@@ -6,7 +6,7 @@ use super::state::{REFERENCES, Referenced};
 use crate::modules::prelude::*;
 
 /// Maximum number of holds in the response to a query.
-const PAGE: usize = 1000;
+const MAX_HOLDS_PER_PAGE: usize = 1000;
 
 /// An open hold with its id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
@@ -71,12 +71,12 @@ impl ModuleQuery for Query {
             Self::Reference { sender, reference } => {
                 Response::Reference(state.get(&REFERENCES, &(sender, reference))?)
             }
-            Self::Holds { from } => Response::Holds(holds(state, from)?),
+            Self::Holds { from } => Response::Holds(open_holds_page(state, from)?),
             Self::HoldsOf { account, from } => {
-                let mut holds = holds(state, from)?;
+                let mut holds = open_holds_page(state, from)?;
                 let next = holds
                     .last()
-                    .filter(|_| holds.len() == PAGE)
+                    .filter(|_| holds.len() == MAX_HOLDS_PER_PAGE)
                     .map(|last| last.id.saturating_add(1));
                 holds.retain(|hold| [hold.terms.payer, hold.terms.payee].contains(&account));
                 Response::HoldsOf { holds, next }
@@ -85,13 +85,13 @@ impl ModuleQuery for Query {
     }
 }
 
-fn holds(state: Reader<'_>, from: u64) -> Read<Vec<OpenHold>> {
+fn open_holds_page(state: Reader<'_>, from: u64) -> Read<Vec<OpenHold>> {
     let open = |(id, hold): (Position, Hold)| OpenHold {
         id: id.0 as u64,
         terms: hold.terms,
     };
     Ok(state
-        .scan(&HOLDS, from.into()..=u64::MAX.into(), PAGE)?
+        .scan(&HOLDS, from.into()..=u64::MAX.into(), MAX_HOLDS_PER_PAGE)?
         .into_iter()
         .map(open)
         .collect())

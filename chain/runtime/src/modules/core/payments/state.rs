@@ -9,7 +9,7 @@ pub const MAX_REFERENCE: usize = 128;
 /// The references that have been used, by sender and text.
 pub const REFERENCES: Table<(AccountId, String), Referenced> =
     Table::new(PAYMENTS_MODULE, "references");
-pub(crate) const REFERENCE_RULE: &str =
+pub(crate) const INVALID_REFERENCE_MESSAGE: &str =
     "a reference has 1 to 128 bytes, without control characters";
 
 /// The first use of a reference.

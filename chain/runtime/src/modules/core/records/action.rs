@@ -27,7 +27,7 @@ impl Record {
 
     /// Decodes a transaction body, or returns `None` if it is not a record.
     pub fn of(body: &Body) -> Option<Self> {
-        act_in(RECORDS_MODULE, body)
+        decode_module_action(RECORDS_MODULE, body)
     }
 }
 

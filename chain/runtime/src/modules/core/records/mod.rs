@@ -16,7 +16,7 @@ impl Module for Records {
     const HAS_TOPICS: bool = true;
 
     type Act = Record;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = Recorded;
     type Query = NoQuery;
     type Positions = NoPositions;

@@ -6,7 +6,7 @@ use wmall_ledger::council;
 
 use super::error::Error;
 use super::parameters::DELAY;
-use super::state::{Guardians, KeyRequest, MAX_GUARDIANS, PROTECTIONS, Protection};
+use super::state::{GUARDIANS_AND_REQUESTS, Guardians, KeyRequest, MAX_GUARDIANS, Protection};
 use crate::gov::LOCKED;
 use crate::keys::KeyReplaced;
 use crate::members;
@@ -14,14 +14,16 @@ use crate::modules::prelude::*;
 use crate::reserve::GATEWAYS;
 use crate::settlement::DEPOSITS;
 
-fn load(context: &Context<'_, '_>, account: &AccountId) -> Protection {
-    context.get(&PROTECTIONS, account).unwrap_or_default()
+fn load_protection(context: &Context<'_, '_>, account: &AccountId) -> Protection {
+    context
+        .get(&GUARDIANS_AND_REQUESTS, account)
+        .unwrap_or_default()
 }
 
 /// Stores an account's guardians and requests, and reschedules the timers of the requests that have
 /// a due time.
-fn save(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protection) {
-    for at_ms in load(context, account)
+fn save_protection(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protection) {
+    for at_ms in load_protection(context, account)
         .requests
         .iter()
         .filter_map(|request| request.due_ms)
@@ -38,17 +40,17 @@ fn save(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protect
     }
 
     if protection.guardians.accounts.is_empty() && protection.requests.is_empty() {
-        context.delete(&PROTECTIONS, account);
+        context.delete(&GUARDIANS_AND_REQUESTS, account);
     } else {
-        context.put(&PROTECTIONS, account, protection);
+        context.put(&GUARDIANS_AND_REQUESTS, account, protection);
     }
 }
 
 /// Cancels all requests, and returns how many there were.
 pub(super) fn clear_requests(context: &mut Context<'_, '_>, account: &AccountId) -> usize {
-    let mut protection = load(context, account);
+    let mut protection = load_protection(context, account);
     let count = std::mem::take(&mut protection.requests).len();
-    save(context, account, &protection);
+    save_protection(context, account, &protection);
     count
 }
 
@@ -61,7 +63,7 @@ pub(super) fn replace_key(
         .replace_key(&notice.account, key)
         .map_err(|_| Code::BadKeys)?;
     clear_requests(context, &notice.account);
-    notice.announce(context)
+    notice.notify_modules(context)
 }
 
 pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians) -> Outcome {
@@ -94,7 +96,7 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
         context.appoint(*guardian);
     }
 
-    save(
+    save_protection(
         context,
         &owner,
         &Protection {
@@ -107,13 +109,13 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
 
 /// Records the sender's request for a new key, in place of its earlier request. The delay starts at
 /// once for the council, and for guardians once enough of them name the same key.
-pub(super) fn request_key(
+pub(super) fn request_key_replacement(
     context: &mut Context<'_, '_>,
     account: &AccountId,
     key: PublicKey,
 ) -> Outcome {
     let by = context.sender;
-    let mut protection = load(context, account);
+    let mut protection = load_protection(context, account);
     let Protection {
         guardians,
         requests,
@@ -122,7 +124,7 @@ pub(super) fn request_key(
     if by == council() {
         require(
             context,
-            has_joined(context, account)?,
+            has_acted_as_member(context, account)?,
             "the member has no deposit, attestation or lock; admit another account instead",
         )?;
     } else if !guardians.accounts.contains(&by) || context.is_suspended(account) {
@@ -161,13 +163,13 @@ pub(super) fn request_key(
         known.due_ms = is_agreed.then(|| known.due_ms.unwrap_or(due_ms));
     }
 
-    save(context, account, &protection);
+    save_protection(context, account, &protection);
     Ok(())
 }
 
 /// Carries out the request that is due.
 pub(super) fn apply_due_request(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
-    let mut protection = load(context, &account);
+    let mut protection = load_protection(context, &account);
 
     // Drop a suspended member's guardians and their requests, because whoever stole the member's
     // key may have chosen those guardians.
@@ -176,7 +178,7 @@ pub(super) fn apply_due_request(context: &mut Context<'_, '_>, account: AccountI
         protection
             .requests
             .retain(|request| request.by == council());
-        save(context, &account, &protection);
+        save_protection(context, &account, &protection);
     }
 
     let due = protection
@@ -199,8 +201,8 @@ pub(super) fn apply_due_request(context: &mut Context<'_, '_>, account: AccountI
 /// Whether a member has itself used its membership: it has a deposit, has attested as a gateway, or
 /// has locked WMALL. The council can admit an account without its consent, so admission alone must
 /// not let the council replace the account's key.
-fn has_joined(context: &Context<'_, '_>, account: &AccountId) -> Outcome<bool> {
-    let at = Position(members::member(context, account)?.id.into());
+fn has_acted_as_member(context: &Context<'_, '_>, account: &AccountId) -> Outcome<bool> {
+    let at = Position(members::require_member(context, account)?.id.into());
     Ok(*account != council()
         && (context.get(&DEPOSITS, &at).is_some()
             || context
@@ -213,5 +215,5 @@ fn has_joined(context: &Context<'_, '_>, account: &AccountId) -> Outcome<bool> {
 
 /// Removes the guardians when the owner retires a key, because whoever copied that key may have named them.
 pub(super) fn remove_guardians(context: &mut Context<'_, '_>, account: &AccountId) {
-    save(context, account, &Protection::default());
+    save_protection(context, account, &Protection::default());
 }

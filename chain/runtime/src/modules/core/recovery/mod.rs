@@ -34,7 +34,9 @@ impl Module for Recovery {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         let account = context.sender;
         match act {
-            Act::Recover { account, key } => execute::request_key(context, &account, key),
+            Act::Recover { account, key } => {
+                execute::request_key_replacement(context, &account, key)
+            }
             Act::Object if execute::clear_requests(context, &account) == 0 => {
                 Err(Error::NoKeyRequest.into())
             }

@@ -3,7 +3,7 @@
 use wmall_ledger::Account;
 use wmall_ledger::json::HexadecimalList;
 
-use super::state::{PROTECTIONS, Protection};
+use super::state::{GUARDIANS_AND_REQUESTS, Protection};
 use crate::modules::prelude::*;
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -65,11 +65,15 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Read<Response> {
         Ok(match self {
-            Self::Protection(account) => {
-                Response::Protection(Some(state.get(&PROTECTIONS, &account)?.unwrap_or_default()))
-            }
+            Self::Protection(account) => Response::Protection(Some(
+                state
+                    .get(&GUARDIANS_AND_REQUESTS, &account)?
+                    .unwrap_or_default(),
+            )),
             Self::Guarded { account, guardian } => {
-                let protection = state.get(&PROTECTIONS, &account)?.unwrap_or_default();
+                let protection = state
+                    .get(&GUARDIANS_AND_REQUESTS, &account)?
+                    .unwrap_or_default();
                 let is_member = state.get(&crate::members::MEMBERS, &account)?.is_some();
                 Response::Protection(
                     guardian

@@ -5,7 +5,7 @@ use crate::modules::prelude::*;
 /// Maximum number of an account's guardians.
 pub const MAX_GUARDIANS: usize = 8;
 
-pub(super) const PROTECTIONS: Table<AccountId, Protection> =
+pub(super) const GUARDIANS_AND_REQUESTS: Table<AccountId, Protection> =
     Table::new(RECOVERY_MODULE, "protections");
 
 /// Who may replace an account's key.

@@ -9,8 +9,8 @@ use super::state::{GRANTS, Grant};
 use super::vesting::{Allocation, LAST_MONTH, months_after};
 use crate::modules::prelude::*;
 use crate::wmall::{
-    FOUNDATION, LISTED, Request, TREASURY, UNRELEASED, VALIDATORS, WMALL, WMALL_DECIMALS,
-    WMALL_SUPPLY, foundation, module_accounts,
+    FOUNDATION_ACCOUNT, LISTED, Request, TREASURY_ACCOUNT, UNRELEASED_ACCOUNT, VALIDATORS_ACCOUNT,
+    WMALL, WMALL_DECIMALS, WMALL_SUPPLY, foundation, module_accounts,
 };
 
 pub(super) fn set_committee(
@@ -18,14 +18,18 @@ pub(super) fn set_committee(
     Committee { keys, threshold }: Committee,
 ) -> Outcome {
     context
-        .set_keys_of_pot(FOUNDATION, keys, threshold)
+        .set_keys_of_pot(FOUNDATION_ACCOUNT, keys, threshold)
         .map_err(|_| Code::BadKeys.into())
 }
 
-pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Beneficiaries) -> Outcome {
+pub(super) fn create_wmall_asset(
+    context: &mut Context<'_, '_>,
+    symbol: String,
+    to: &Beneficiaries,
+) -> Outcome {
     ensure(context.get(&WMALL, &()).is_none(), Error::HasWmall)?;
 
-    let unreleased = context.pot(UNRELEASED);
+    let unreleased = context.pot(UNRELEASED_ACCOUNT);
     let asset = context
         .create_asset("WMALL".into(), WMALL_DECIMALS, unreleased)
         .ok_or(Code::Overflow)?;
@@ -48,14 +52,14 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
         .concat(),
     )?;
     if context.is_active(Rule::IdleModuleAccounts) {
-        exclude_modules(context)?;
+        exclude_module_accounts_from_dividends(context)?;
     }
 
     context.issue(&unreleased, asset, WMALL_SUPPLY)?;
     pay(
         context,
         &unreleased,
-        &pot(REWARDS_MODULE, VALIDATORS),
+        &pot(REWARDS_MODULE, VALIDATORS_ACCOUNT),
         asset,
         Allocation::Validators.total(),
     )?;
@@ -92,14 +96,14 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
 }
 
 /// Releases the vested part of each allocation, and schedules the next quarter's release.
-pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
+pub(super) fn release_vested_allocations(context: &mut Context<'_, '_>, month: u32) -> Outcome {
     let (asset, listed_ms) = context
         .get(&WMALL, &())
         .zip(context.get(&LISTED, &()))
         .ok_or(Error::NoWmall)?;
 
     let mut grants = context.get(&GRANTS, &()).unwrap_or_default();
-    let unreleased = context.pot(UNRELEASED);
+    let unreleased = context.pot(UNRELEASED_ACCOUNT);
     for grant in &mut grants {
         let due = grant.allocation.due(listed_ms, context.time.0);
         pay(
@@ -123,7 +127,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
     Ok(())
 }
 
-pub(super) fn schedule_split(context: &mut Context<'_, '_>) {
+pub(super) fn schedule_income_split(context: &mut Context<'_, '_>) {
     context.schedule_system(Time(deadline_after(context, &PERIOD)), encode(&Due::Split));
 }
 
@@ -132,26 +136,26 @@ pub(super) fn declare_listing(context: &mut Context<'_, '_>) -> Outcome {
 
     let now_ms = context.time.0;
     context.put(&LISTED, &(), &now_ms);
-    release(context, 0)?;
-    schedule_split(context);
+    release_vested_allocations(context, 0)?;
+    schedule_income_split(context);
 
     [REWARDS_MODULE, GOV_MODULE]
         .into_iter()
         .try_for_each(|module| Request::Start.send(context, module))
 }
 
-pub(super) fn spend(
+pub(super) fn pay_from_treasury(
     context: &mut Context<'_, '_>,
     to: &AccountId,
     asset: AssetId,
     units: u64,
 ) -> Outcome {
-    let treasury = context.pot(TREASURY);
+    let treasury = context.pot(TREASURY_ACCOUNT);
     pay(context, &treasury, to, asset, units)
 }
 
 /// Stops the dividends of all accounts for which no key can sign.
-pub(super) fn exclude_modules(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn exclude_module_accounts_from_dividends(context: &mut Context<'_, '_>) -> Outcome {
     Ok(crate::modules::accounts::all()
         .iter()
         .try_for_each(|(account, _)| context.set_idle(account))?)

@@ -3,8 +3,10 @@
 use super::error::Error;
 use super::parameters::{BUYBACK_SHARE, DIVIDEND, PERIOD};
 use crate::modules::prelude::*;
-use crate::point::{POINT, point};
-use crate::wmall::{BUYBACK, DIVIDENDS, INCOME, Request, listed_wmall, treasury};
+use crate::point::{POINT, point_asset_id};
+use crate::wmall::{
+    BUYBACK_ACCOUNT, DIVIDENDS_ACCOUNT, INCOME_ACCOUNT, Request, listed_wmall, treasury,
+};
 
 /// The running totals of the income splits.
 pub const INCOME_TOTALS: Table<(), Income> = Table::new(EQUITY_MODULE, "income");
@@ -30,24 +32,24 @@ pub struct Income {
 
 /// Returns the parts of `units` of income that go to the dividends, the buyback and the treasury.
 pub(crate) fn income_shares(context: &Context<'_, '_>, units: u64) -> [u64; 3] {
-    let dividends = share(context, units, &DIVIDEND);
+    let dividends = share_by_parameter(context, units, &DIVIDEND);
     let rest = units.saturating_sub(dividends);
-    let buyback = share(context, units, &BUYBACK_SHARE).min(rest);
+    let buyback = share_by_parameter(context, units, &BUYBACK_SHARE).min(rest);
     [dividends, buyback, rest.saturating_sub(buyback)]
 }
 
 /// Divides the income collected in the period that just ended between dividends, the buyback and
 /// the treasury. The dividends are released to holders evenly over the next period.
-pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
-    let (Some(point), income) = (context.get(&POINT, &()), context.pot(INCOME)) else {
+pub(super) fn split_income(context: &mut Context<'_, '_>) -> Outcome {
+    let (Some(point), income) = (context.get(&POINT, &()), context.pot(INCOME_ACCOUNT)) else {
         return Ok(());
     };
 
     let [dividends, buyback, rest] =
         income_shares(context, context.holding(&income, point).balance);
-    let buyback_account = pot(MARKET_MODULE, BUYBACK);
+    let buyback_account = pot(MARKET_MODULE, BUYBACK_ACCOUNT);
     for (to, units) in [
-        (pot(EQUITY_MODULE, DIVIDENDS), dividends),
+        (pot(EQUITY_MODULE, DIVIDENDS_ACCOUNT), dividends),
         (buyback_account, buyback),
         (treasury(), rest),
     ] {
@@ -67,10 +69,10 @@ pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
     Request::BuyBack.send(context, MARKET_MODULE)
 }
 
-pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn claim_dividends(context: &mut Context<'_, '_>) -> Outcome {
     listed_wmall(context)?;
     let holder = context.sender;
-    let dividends = context.pot(DIVIDENDS);
+    let dividends = context.pot(DIVIDENDS_ACCOUNT);
     let units = context.take_accrued(&holder)?;
     ensure(units != 0, Error::NoDividend)?;
 
@@ -84,5 +86,11 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
         },
     );
 
-    pay(context, &dividends, &holder, point(context)?, units)
+    pay(
+        context,
+        &dividends,
+        &holder,
+        point_asset_id(context)?,
+        units,
+    )
 }

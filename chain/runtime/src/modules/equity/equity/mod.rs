@@ -15,7 +15,10 @@ use wmall_ledger::council;
 use self::action::Due;
 pub use self::action::{Act, Beneficiaries, Committee};
 pub(crate) use self::error::Error;
-use self::execute::{create, declare_listing, release, schedule_split, set_committee, spend};
+use self::execute::{
+    create_wmall_asset, declare_listing, pay_from_treasury, release_vested_allocations,
+    schedule_income_split, set_committee,
+};
 pub(crate) use self::income::income_shares;
 pub use self::income::{INCOME_TOTALS, Income};
 pub use self::query::Overview;
@@ -24,7 +27,7 @@ pub use self::state::{GRANTS, Grant};
 pub use self::vesting::{Allocation, LAST_MONTH, months_after};
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::wmall::{DIVIDENDS, LISTED, Request, WMALL};
+use crate::wmall::{DIVIDENDS_ACCOUNT, LISTED, Request, WMALL};
 
 pub(crate) struct Equity;
 
@@ -46,22 +49,22 @@ impl Module for Equity {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Claim => income::claim(context),
+            Act::Claim => income::claim_dividends(context),
             _ if context.sender != council() => Err(Code::NotCouncil.into()),
             Act::Create {
                 symbol,
                 beneficiaries,
                 committee,
-            } => create(context, symbol, &beneficiaries)
+            } => create_wmall_asset(context, symbol, &beneficiaries)
                 .and_then(|()| set_committee(context, committee)),
             _ if context.get(&WMALL, &()).is_none() => Err(Error::NoWmall.into()),
             Act::List => declare_listing(context),
-            Act::Spend { units: 0, .. } => require(context, false, AMOUNT_RULE),
+            Act::Spend { units: 0, .. } => require(context, false, ZERO_AMOUNT_MESSAGE),
             Act::Spend { asset, to, units } => {
                 if context.is_active(Rule::ModuleAccounts) {
                     context.check_account(&to)?;
                 }
-                spend(context, &to, asset, units)
+                pay_from_treasury(context, &to, asset, units)
             }
             Act::SetCommittee(committee) => set_committee(context, committee),
         }
@@ -69,17 +72,17 @@ impl Module for Equity {
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
-            Due::Release { month } => release(context, month),
+            Due::Release { month } => release_vested_allocations(context, month),
             Due::Migrate if context.get(&WMALL, &()).is_none() => Ok(()),
-            Due::Migrate => execute::exclude_modules(context),
-            Due::Split => income::split(context).map(|()| schedule_split(context)),
+            Due::Migrate => execute::exclude_module_accounts_from_dividends(context),
+            Due::Split => income::split_income(context).map(|()| schedule_income_split(context)),
         }
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        match (caller, decoded(request)?) {
+        match (caller, decode_payload(request)?) {
             (REWARDS_MODULE | MARKET_MODULE, Request::Draw { to, asset, units }) => {
-                spend(context, &to, asset, units)
+                pay_from_treasury(context, &to, asset, units)
             }
             _ => Err(Fault::Forbidden.into()),
         }
@@ -92,7 +95,7 @@ impl Module for Equity {
 
         let point = state.get(&POINT, &())?;
         let funds = point.map_or(Ok(0), |point| {
-            balance(state, &pot(EQUITY_MODULE, DIVIDENDS), point)
+            balance(state, &pot(EQUITY_MODULE, DIVIDENDS_ACCOUNT), point)
         })?;
         let is_covered = income
             .dividends

@@ -5,14 +5,16 @@ use super::{Act, GRANTS};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::wmall::{DIVIDENDS, INCOME, TREASURY, UNRELEASED, WMALL};
+use crate::wmall::{
+    DIVIDENDS_ACCOUNT, INCOME_ACCOUNT, TREASURY_ACCOUNT, UNRELEASED_ACCOUNT, WMALL,
+};
 
 impl Positions for Equity {
     const ACCOUNTS: &[ModuleAccount] = &[
-        ModuleAccount::booked(UNRELEASED, "the unreleased WMALL"),
-        ModuleAccount::booked(INCOME, "the network's income"),
-        ModuleAccount::booked(DIVIDENDS, "the dividends"),
-        ModuleAccount::open(TREASURY, "the treasury"),
+        ModuleAccount::for_recorded_payments(UNRELEASED_ACCOUNT, "the unreleased WMALL"),
+        ModuleAccount::for_recorded_payments(INCOME_ACCOUNT, "the network's income"),
+        ModuleAccount::for_recorded_payments(DIVIDENDS_ACCOUNT, "the dividends"),
+        ModuleAccount::for_any_payment(TREASURY_ACCOUNT, "the treasury"),
     ];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
@@ -24,12 +26,12 @@ impl Positions for Equity {
         for grant in state.get(&GRANTS, &())?.unwrap_or_default() {
             let description = message!(
                 "Unreleased part of the allocation {allocation}",
-                allocation = Part::term(grant.allocation)
+                allocation = Part::from_variant_name(grant.allocation)
             );
             let units = grant.allocation.total().saturating_sub(grant.released);
             listing.add(
                 grant.beneficiary,
-                pot(EQUITY_MODULE, UNRELEASED),
+                pot(EQUITY_MODULE, UNRELEASED_ACCOUNT),
                 OpenPosition::new(description, wmall, units),
             );
         }
@@ -39,9 +41,9 @@ impl Positions for Equity {
         };
         for holder in listing.accounts() {
             let units = state.accrued(&holder, Time(listing.now_ms))?;
-            let position =
-                OpenPosition::new(message!("Dividends"), point, units).closed_by(Act::Claim.body());
-            listing.add(holder, pot(EQUITY_MODULE, DIVIDENDS), position);
+            let position = OpenPosition::new(message!("Dividends"), point, units)
+                .with_closing_action(Act::Claim.body());
+            listing.add(holder, pot(EQUITY_MODULE, DIVIDENDS_ACCOUNT), position);
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use super::state::{GRANTS, Grant};
 use super::vesting::Allocation;
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::wmall::{BUYBACK, INCOME, LISTED, VALIDATORS, WMALL, treasury};
+use crate::wmall::{BUYBACK_ACCOUNT, INCOME_ACCOUNT, LISTED, VALIDATORS_ACCOUNT, WMALL, treasury};
 
 /// The supply of WMALL, and the income. Amounts of WMALL and of POINT are in their units.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -72,7 +72,7 @@ pub(super) fn overview(state: Reader<'_>) -> Result<Option<Overview>, StateError
     };
 
     let allocation = Allocation::Validators;
-    let beneficiary = pot(REWARDS_MODULE, VALIDATORS);
+    let beneficiary = pot(REWARDS_MODULE, VALIDATORS_ACCOUNT);
     let mut grants = state.get(&GRANTS, &())?.unwrap_or_default();
     let released = allocation
         .total()
@@ -90,8 +90,8 @@ pub(super) fn overview(state: Reader<'_>) -> Result<Option<Overview>, StateError
         earning: state.get(&STREAM, &())?.map_or(0, |stream| stream.earning),
         grants,
         income: state.get(&INCOME_TOTALS, &())?.unwrap_or_default(),
-        unsplit: held(pot(EQUITY_MODULE, INCOME), point)?,
-        buyback_funds: held(pot(MARKET_MODULE, BUYBACK), point)?,
+        unsplit: held(pot(EQUITY_MODULE, INCOME_ACCOUNT), point)?,
+        buyback_funds: held(pot(MARKET_MODULE, BUYBACK_ACCOUNT), point)?,
         treasury_point: held(treasury(), point)?,
         treasury_wmall: held(treasury(), Some(asset))?,
     }))

@@ -8,7 +8,7 @@ use crate::wmall::WMALL_SUPPLY;
 /// The number of months from WMALL's listing to the last quarterly release of vested allocations.
 pub const LAST_MONTH: u32 = 36;
 /// The validator rewards last this many months.
-const REWARD_MONTHS: u32 = 120;
+const VALIDATOR_REWARD_MONTHS: u32 = 120;
 
 /// A part of the supply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -63,7 +63,7 @@ impl Allocation {
             self,
             Self::Community | Self::Research | Self::Business | Self::Foundation
         );
-        portion(WMALL_SUPPLY, if is_large { 15 } else { 10 }, 100)
+        mul_div_floor(WMALL_SUPPLY, if is_large { 15 } else { 10 }, 100)
     }
 
     /// Returns how much of the allocation has vested by `now_ms`, in the smallest unit of WMALL, if
@@ -81,10 +81,10 @@ impl Allocation {
             Self::Financing => self.total(),
             Self::Validators => {
                 let days_until = |ms: u64| ms.saturating_sub(listed_ms) / DAY_MS;
-                let days = days_until(months_after(listed_ms, REWARD_MONTHS));
-                portion(self.total(), days_until(now_ms).min(days), days)
+                let days = days_until(months_after(listed_ms, VALIDATOR_REWARD_MONTHS));
+                mul_div_floor(self.total(), days_until(now_ms).min(days), days)
             }
-            _ => portion(self.total(), quarters, 12),
+            _ => mul_div_floor(self.total(), quarters, 12),
         }
     }
 }

@@ -5,7 +5,7 @@ use wmall_ledger::json::HexadecimalList;
 use super::candidates::Node;
 use super::proposals::Motion;
 use crate::modules::prelude::*;
-use crate::wmall::in_wmall;
+use crate::wmall::wmall_amount_part;
 
 /// Maximum number of proposals in the response to a query.
 pub const PROPOSAL_PAGE: usize = 25;
@@ -93,7 +93,7 @@ impl Action for Act {
             }
             Self::Lock { units } => say!(
                 "Set the locked amount to {amount}",
-                amount = in_wmall(units)
+                amount = wmall_amount_part(units)
             ),
             Self::SetGroup { member, group } if group.is_empty() => {
                 say!(

@@ -18,7 +18,7 @@ pub const CANDIDATES: Table<(), Vec<Candidate>> = Table::new(GOV_MODULE, "candid
 /// Every key that a member has registered.
 pub const NODES: Table<PublicKey, NodeOwner> = Table::new(GOV_MODULE, "nodes");
 /// The key of each member's current node.
-const NODE_OF: Table<AccountId, PublicKey> = Table::new(GOV_MODULE, "node-of");
+const NODE_KEY_BY_MEMBER: Table<AccountId, PublicKey> = Table::new(GOV_MODULE, "node-of");
 /// The keys that have equivocated.
 pub const OFFENDERS: Table<PublicKey, ()> = Table::new(GOV_MODULE, "offenders");
 
@@ -101,13 +101,13 @@ pub fn may_follow(state: Reader<'_>, key: &PublicKey) -> Result<bool, StateError
         .get(&MEMBERS, &member)?
         .is_some_and(|member| member.status == Status::Active);
     Ok(is_active
-        && state.get(&NODE_OF, &member)? == Some(*key)
+        && state.get(&NODE_KEY_BY_MEMBER, &member)? == Some(*key)
         && state.get(&OFFENDERS, key)?.is_none())
 }
 
 /// Verifies a node's signed statement that it runs for the sender, and records the node as the
 /// sender's current node.
-fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
+fn register_node(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
     let member = context.sender;
     let known = context.get(&NODES, &node.key);
     let is_free = known.is_none_or(|owner| owner.member == member)
@@ -126,11 +126,11 @@ fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
             stake: known.map_or(0, |owner| owner.stake).max(stake),
         },
     );
-    context.put(&NODE_OF, &member, &node.key);
+    context.put(&NODE_KEY_BY_MEMBER, &member, &node.key);
     Ok(())
 }
 
-pub(super) fn follow(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
+pub(super) fn register_follower(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
     let member = members::active_member(context, &context.sender, Role::Merchant)?.account;
     if candidates(context)
         .iter()
@@ -139,7 +139,7 @@ pub(super) fn follow(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
         return Err(Error::AlreadyCandidate.into());
     }
 
-    register(context, node, 0)
+    register_node(context, node, 0)
 }
 
 /// Whether a key has a seat in this epoch or the next.
@@ -153,13 +153,13 @@ pub(super) fn is_seated(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
 
 /// Lists the sender as a candidate, or replaces its details, and locks enough WMALL to cover the
 /// stake. Returns whether the member has a seat under another key.
-pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> {
+pub(super) fn stand_for_election(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> {
     let member = active_sender(context)?.account;
     let stake = context.parameter(&STAKE);
     let mut all = candidates(context);
 
-    register(context, &node, stake)?;
-    let locked = Lock::of(context, &member).locked;
+    register_node(context, &node, stake)?;
+    let locked = Lock::load(context, &member).locked;
     locks::set_locked(context, locked.max(stake))?;
 
     let candidate = Candidate {
@@ -190,7 +190,7 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
     Ok(is_seat_key_replaced)
 }
 
-pub(super) fn retire(
+pub(super) fn retire_candidate(
     context: &mut Context<'_, '_>,
     is_target: impl Fn(&Candidate) -> bool,
 ) -> Outcome {
@@ -215,7 +215,7 @@ pub(super) fn save_without_retired(
         .keys
         .iter()
         .chain(seats.next.iter().flat_map(|next| &next.keys));
-    let moving = Vec::from_iter(keys.filter_map(|key| former_owner(context, key)));
+    let moving = Vec::from_iter(keys.filter_map(|key| owner_of_replaced_key(context, key)));
     all.retain(|known| {
         !known.is_retiring || is_seated(seats, &known.key) || moving.contains(&known.member)
     });
@@ -224,7 +224,10 @@ pub(super) fn save_without_retired(
 
 /// Bans a key permanently, and burns part of its stake. The key loses its seat at the next roll
 /// call. Returns the member that was punished, if any.
-pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<Option<AccountId>> {
+pub(super) fn punish_equivocator(
+    context: &mut Context<'_, '_>,
+    key: &PublicKey,
+) -> Outcome<Option<AccountId>> {
     if context.get(&OFFENDERS, key).is_some() {
         return Ok(None);
     }
@@ -234,19 +237,22 @@ pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<
         .iter()
         .any(|candidate| candidate.key == *key)
     {
-        retire(context, |candidate| candidate.key == *key)?;
+        retire_candidate(context, |candidate| candidate.key == *key)?;
     }
 
     let Some(NodeOwner { member, stake }) = context.get(&NODES, key) else {
         return Ok(None);
     };
-    let penalty = share(context, stake, &PENALTY);
+    let penalty = share_by_parameter(context, stake, &PENALTY);
     locks::slash(context, &member, penalty).map(|()| Some(member))
 }
 
 /// Returns the member that registered the node key `key`, but only if the member has since replaced
 /// it with another key. Needs protocol 4.
-pub(super) fn former_owner(context: &Context<'_, '_>, key: &PublicKey) -> Option<AccountId> {
+pub(super) fn owner_of_replaced_key(
+    context: &Context<'_, '_>,
+    key: &PublicKey,
+) -> Option<AccountId> {
     let owner = if context.is_active(Rule::SeatKeyReplacement) {
         context.get(&NODES, key)
     } else {
@@ -254,5 +260,5 @@ pub(super) fn former_owner(context: &Context<'_, '_>, key: &PublicKey) -> Option
     };
     owner
         .map(|owner| owner.member)
-        .filter(|member| context.get(&NODE_OF, member) != Some(*key))
+        .filter(|member| context.get(&NODE_KEY_BY_MEMBER, member) != Some(*key))
 }

@@ -20,11 +20,11 @@ pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking")
 const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> =
     Table::new(GOV_MODULE, "election-ballots");
 /// The weight of the ballots in the open election. Like the tables below, it needs protocol 4.
-const CAST_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
+const ELECTION_TURNOUT_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
 /// The number of seats that the open election fills, if it is a by-election.
 const VACANCIES: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
 /// The number of validator seats until the next regular election, including vacant seats.
-pub(super) const TERM_SEATS: Table<(), u8> = Table::new(GOV_MODULE, "size");
+pub(super) const TERM_SEAT_COUNT: Table<(), u8> = Table::new(GOV_MODULE, "size");
 
 /// An election.
 #[derive(
@@ -43,7 +43,7 @@ pub struct Election {
     pub votes: Vec<(AccountId, u64)>,
 }
 
-pub(super) fn open(context: &mut Context<'_, '_>) {
+pub(super) fn open_election(context: &mut Context<'_, '_>) {
     let number = context
         .get(&ELECTION, &())
         .map_or(0, |last| last.number)
@@ -64,7 +64,7 @@ pub(super) fn open(context: &mut Context<'_, '_>) {
         },
     );
 
-    locks::open_vote(context, until_ms);
+    locks::record_vote_opening(context, until_ms);
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
     context.schedule_system(Time(next_ms), encode(&Due::OpenElection));
 }
@@ -116,10 +116,10 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
 
     if context.is_active(Rule::Turnout) {
         context.put(
-            &CAST_WEIGHT,
+            &ELECTION_TURNOUT_WEIGHT,
             &(),
             &context
-                .get(&CAST_WEIGHT, &())
+                .get(&ELECTION_TURNOUT_WEIGHT, &())
                 .unwrap_or(0)
                 .saturating_sub(earlier_weight)
                 .saturating_add(weight),
@@ -132,24 +132,24 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
 }
 
 /// Closes the election and ranks the candidates. A tie goes to the candidate that stood first.
-pub(super) fn close(context: &mut Context<'_, '_>) {
+pub(super) fn close_election(context: &mut Context<'_, '_>) {
     let election = context.get(&ELECTION, &()).unwrap_or_default();
     let mut votes = BTreeMap::from_iter(election.votes);
     let mut vacancies = None;
 
     if context.is_active(Rule::Turnout) {
-        // Determine the turnout. `CAST_WEIGHT` exists only from protocol 4 on, so it misses the
+        // Determine the turnout. `ELECTION_TURNOUT_WEIGHT` exists only from protocol 4 on, so it misses the
         // earlier ballots of an election that was open during that upgrade. The leading candidate's
         // total is then a lower bound on the turnout.
         let cast = votes
             .values()
             .copied()
-            .chain(context.get(&CAST_WEIGHT, &()))
+            .chain(context.get(&ELECTION_TURNOUT_WEIGHT, &()))
             .max()
             .unwrap_or(0);
         // Reading a parameter is charged as work, which affects a block's result. To replay
         // protocol 4 blocks exactly, do not change when or how often these parameters are read.
-        let rules = locks::VoteRules::stored(context, election.from_ms);
+        let rules = locks::VoteRules::for_vote_opened_at(context, election.from_ms);
         let rules = rules.as_ref();
         let turnout_bps =
             || rules.map_or_else(|| context.parameter(&TURNOUT), |rules| rules.turnout_bps);
@@ -160,11 +160,11 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
             )
         };
 
-        let has_turnout = cast >= portion(locks::active_weight(context), turnout_bps(), BPS);
-        votes.retain(|_, own| has_turnout && *own >= portion(cast, support_bps(), BPS));
+        let has_turnout = cast >= mul_div_floor(locks::active_weight(context), turnout_bps(), BPS);
+        votes.retain(|_, own| has_turnout && *own >= mul_div_floor(cast, support_bps(), BPS));
 
         vacancies = context.get(&VACANCIES, &());
-        context.delete(&CAST_WEIGHT, &());
+        context.delete(&ELECTION_TURNOUT_WEIGHT, &());
         context.delete(&VACANCIES, &());
     }
 
@@ -196,16 +196,16 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
         elected
             .iter()
             .chain(seated)
-            .map(|member| Lock::of(context, member).voter(member)),
+            .map(|member| Lock::load(context, member).voter(member)),
     );
-    ranking.retain(|member| groups.insert(Lock::of(context, member).voter(member)));
+    ranking.retain(|member| groups.insert(Lock::load(context, member).voter(member)));
 
     if let Some(count) = vacancies {
         ranking.truncate(count.into());
         ranking = [elected, ranking].concat();
     } else if context.is_active(Rule::ByElections) && !ranking.is_empty() {
         context.put(
-            &TERM_SEATS,
+            &TERM_SEAT_COUNT,
             &(),
             &(ranking.len().max(context.seats().keys.len()) as u8),
         );
@@ -231,7 +231,7 @@ pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) 
     let until_ms = deadline_after(context, &BALLOT);
     let is_over = |last: &Election| {
         last.until_ms < from_ms
-            && context.get(&CAST_WEIGHT, &()).is_none()
+            && context.get(&ELECTION_TURNOUT_WEIGHT, &()).is_none()
             && context.get(&VACANCIES, &()).is_none()
     };
     let Some(last) = context
@@ -254,13 +254,13 @@ pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) 
     );
     context.put(&VACANCIES, &(), &(vacancies as u8));
 
-    locks::open_vote(context, until_ms);
+    locks::record_vote_opening(context, until_ms);
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
 }
 
 /// Adds a member to the ranking, so that its new key can take over its seat even if the member was
 /// never elected.
-pub(super) fn keep_seat(context: &mut Context<'_, '_>, member: AccountId) {
+pub(super) fn add_to_ranking(context: &mut Context<'_, '_>, member: AccountId) {
     let mut ranking = context.get(&RANKING, &()).unwrap_or_default();
     if !ranking.contains(&member) {
         ranking.push(member);

@@ -4,11 +4,11 @@ use super::candidates::{self, Candidate};
 use super::error::Error;
 use super::{elections, locks};
 use crate::modules::prelude::*;
-use crate::wmall::{HANDED_OVER, is_handed_over, listed_wmall};
+use crate::wmall::{HANDED_OVER, has_council_handed_over, listed_wmall};
 
-pub(super) fn hand_over(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn hand_over_council_powers(context: &mut Context<'_, '_>) -> Outcome {
     listed_wmall(context)?;
-    let has_powers = !is_handed_over(context);
+    let has_powers = !has_council_handed_over(context);
     require(
         context,
         has_powers,
@@ -17,11 +17,11 @@ pub(super) fn hand_over(context: &mut Context<'_, '_>) -> Outcome {
 
     let now_ms = context.time.0;
     context.put(&HANDED_OVER, &(), &now_ms);
-    elections::open(context);
+    elections::open_election(context);
     Ok(())
 }
 
-pub(super) fn lock(context: &mut Context<'_, '_>, units: u64) -> Outcome {
+pub(super) fn change_locked_amount(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     let would_unlock_stake =
         |candidate: &Candidate| candidate.member == context.sender && units < candidate.stake;
     if candidates::candidates(context)

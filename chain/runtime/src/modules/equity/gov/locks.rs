@@ -9,7 +9,7 @@ use super::error::Error;
 use super::parameters::{MAX_WEIGHT, MIN_SUPPORT, TURNOUT, UNLOCK};
 use crate::members::{self, active_sender};
 use crate::modules::prelude::*;
-use crate::wmall::{LOCKS, ONE_WMALL, listed_wmall};
+use crate::wmall::{LOCKS_ACCOUNT, ONE_WMALL, listed_wmall};
 
 /// Each member's locked WMALL.
 pub const LOCKED: Table<AccountId, Lock> = Table::new(GOV_MODULE, "locks");
@@ -19,11 +19,11 @@ pub const VOTERS: Table<AccountId, Voter> = Table::new(GOV_MODULE, "voters");
 pub(super) const TOTAL_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
 /// The time by which every weighted vote and election opened so far has ended. WMALL that a member
 /// unlocks is not paid back before this time.
-const VOTES_UNTIL: Table<(), u64> = Table::new(GOV_MODULE, "votes-until");
+const LATEST_VOTE_END_MS: Table<(), u64> = Table::new(GOV_MODULE, "votes-until");
 /// Each member's pending requests to unlock WMALL: the time at which each is paid back, and its
 /// amount. Needs protocol 4.
-const UNLOCKS: Table<AccountId, Vec<(u64, u64)>> = Table::new(GOV_MODULE, "unlocks");
-const MAX_UNLOCKS: usize = 64;
+const PENDING_UNLOCKS: Table<AccountId, Vec<(u64, u64)>> = Table::new(GOV_MODULE, "unlocks");
+const MAX_PENDING_UNLOCKS_PER_MEMBER: usize = 64;
 /// The voting parameters that were in force when a vote opened, keyed by its opening time. Needs
 /// protocol 5.
 const VOTE_RULES: Table<u64, VoteRules> = Table::new(GOV_MODULE, "vote-rules");
@@ -46,7 +46,7 @@ impl VoteRules {
     }
 
     /// Returns the rules with which a vote was opened, unless that was before protocol 5.
-    pub(super) fn stored(context: &Context<'_, '_>, opened_ms: u64) -> Option<Self> {
+    pub(super) fn for_vote_opened_at(context: &Context<'_, '_>, opened_ms: u64) -> Option<Self> {
         context
             .is_active(Rule::FixedVoteRules)
             .then(|| context.get(&VOTE_RULES, &opened_ms))?
@@ -86,7 +86,7 @@ pub struct Voter {
     pub regrouped_ms: u64,
 }
 
-fn weight(context: &Context<'_, '_>, locked: u64) -> u64 {
+fn voting_weight(context: &Context<'_, '_>, locked: u64) -> u64 {
     capped_weight(locked, context.parameter(&MAX_WEIGHT))
 }
 
@@ -99,7 +99,7 @@ fn capped_weight(locked: u64, max_weight: u64) -> u64 {
 fn inactive_weight(context: &Context<'_, '_>) -> u64 {
     let mut voters = std::collections::BTreeMap::new();
     for member in members::inactive_members(context) {
-        let lock = Lock::of(context, &member);
+        let lock = Lock::load(context, &member);
         if lock.locked > 0 {
             let voter = voters
                 .entry(lock.voter(&member))
@@ -110,7 +110,11 @@ fn inactive_weight(context: &Context<'_, '_>) -> u64 {
 
     voters
         .values()
-        .map(|voter| voter.weight.saturating_sub(weight(context, voter.locked)))
+        .map(|voter| {
+            voter
+                .weight
+                .saturating_sub(voting_weight(context, voter.locked))
+        })
         .fold(0, u64::saturating_add)
 }
 
@@ -127,7 +131,7 @@ fn update_voter(
         .saturating_sub(voter.weight);
 
     change(&mut voter);
-    voter.weight = weight(context, voter.locked);
+    voter.weight = voting_weight(context, voter.locked);
     context.put(&TOTAL_WEIGHT, &(), &others.saturating_add(voter.weight));
     context.put(&VOTERS, id, &voter);
     voter
@@ -143,15 +147,15 @@ impl Lock {
         }
     }
 
-    pub(super) fn of(context: &Context<'_, '_>, member: &AccountId) -> Self {
+    pub(super) fn load(context: &Context<'_, '_>, member: &AccountId) -> Self {
         context.get(&LOCKED, member).unwrap_or_default()
     }
 
     /// Stores the lock, and updates the member's voting weight and the locked amount on which it
     /// earns dividends. The caller moves the funds.
     fn save(&self, context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
-        let before = Self::of(context, member);
-        let pot = context.pot(LOCKS);
+        let before = Self::load(context, member);
+        let pot = context.pot(LOCKS_ACCOUNT);
         update_voter(context, &before.voter(member), |voter| {
             voter.locked = voter.locked.saturating_sub(before.locked)
         });
@@ -167,7 +171,7 @@ impl Lock {
         });
 
         context.put(&LOCKED, member, self);
-        Ok(context.set_deposited(&pot, member, add(self.locked, self.unlocking)?)?)
+        Ok(context.set_deposited(&pot, member, add_checked(self.locked, self.unlocking)?)?)
     }
 }
 
@@ -178,9 +182,9 @@ pub(super) fn voter_and_weight(
     opened_ms: u64,
 ) -> Outcome<(AccountId, u64)> {
     let member = active_sender(context)?.account;
-    let id = Lock::of(context, &member).voter(&member);
+    let id = Lock::load(context, &member).voter(&member);
     let voter = update_voter(context, &id, |_| {});
-    let weight = VoteRules::stored(context, opened_ms).map_or(voter.weight, |rules| {
+    let weight = VoteRules::for_vote_opened_at(context, opened_ms).map_or(voter.weight, |rules| {
         capped_weight(voter.locked, rules.max_weight)
     });
 
@@ -193,7 +197,7 @@ pub(super) fn voter_and_weight(
 
 /// Records the rules of a weighted vote. WMALL that is unlocked from now on does not return before
 /// `until_ms`.
-pub(super) fn open_vote(context: &mut Context<'_, '_>, until_ms: u64) {
+pub(super) fn record_vote_opening(context: &mut Context<'_, '_>, until_ms: u64) {
     if context.is_active(Rule::FixedVoteRules) {
         context.put(
             &VOTE_RULES,
@@ -202,34 +206,37 @@ pub(super) fn open_vote(context: &mut Context<'_, '_>, until_ms: u64) {
         );
     }
 
-    let until_ms = context.get(&VOTES_UNTIL, &()).unwrap_or(0).max(until_ms);
-    context.put(&VOTES_UNTIL, &(), &until_ms);
+    let until_ms = context
+        .get(&LATEST_VOTE_END_MS, &())
+        .unwrap_or(0)
+        .max(until_ms);
+    context.put(&LATEST_VOTE_END_MS, &(), &until_ms);
 }
 
 /// Locks or unlocks the sender's WMALL, so that `units` are locked.
 pub(super) fn set_locked(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     let asset = listed_wmall(context)?;
     let member = context.sender;
-    let pot = context.pot(LOCKS);
-    let mut lock = Lock::of(context, &member);
+    let pot = context.pot(LOCKS_ACCOUNT);
+    let mut lock = Lock::load(context, &member);
 
     if let Some(less @ 1..) = lock.locked.checked_sub(units) {
-        let mut at_ms =
-            deadline_after(context, &UNLOCK).max(context.get(&VOTES_UNTIL, &()).unwrap_or(0));
+        let mut at_ms = deadline_after(context, &UNLOCK)
+            .max(context.get(&LATEST_VOTE_END_MS, &()).unwrap_or(0));
         if context.is_active(Rule::SeparateUnlocks) {
             let mut all = pending_unlocks(context, &member, &lock);
             require(
                 context,
-                all.len() < MAX_UNLOCKS,
+                all.len() < MAX_PENDING_UNLOCKS_PER_MEMBER,
                 "a member has at most 64 unlocks; wait until one has returned",
             )?;
             all.push((at_ms, less));
-            context.put(&UNLOCKS, &member, &all);
+            context.put(&PENDING_UNLOCKS, &member, &all);
         } else {
             at_ms = at_ms.max(lock.unlock_ms);
         }
 
-        lock.unlocking = add(lock.unlocking, less)?;
+        lock.unlocking = add_checked(lock.unlocking, less)?;
         lock.unlock_ms = at_ms.max(lock.unlock_ms);
         context.schedule(Time(at_ms), encode(&Due::Unlock(member)));
     } else {
@@ -252,18 +259,21 @@ pub(super) fn set_locked(context: &mut Context<'_, '_>, units: u64) -> Outcome {
 
 /// Pays back the WMALL that a member has unlocked and whose waiting time has ended. Before protocol
 /// 4, each new unlock request delays the earlier requests until its own date.
-pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
-    let lock = Lock::of(context, member);
-    let pot = context.pot(LOCKS);
+pub(super) fn pay_back_unlocked_wmall(
+    context: &mut Context<'_, '_>,
+    member: &AccountId,
+) -> Outcome {
+    let lock = Lock::load(context, member);
+    let pot = context.pot(LOCKS_ACCOUNT);
     let mut unlocking = 0;
 
     if context.is_active(Rule::SeparateUnlocks) {
         let later = pending_unlocks(context, member, &lock);
         unlocking = sum(later.iter().map(|(_, units)| *units)).min(lock.unlocking.into()) as u64;
         if later.is_empty() {
-            context.delete(&UNLOCKS, member)
+            context.delete(&PENDING_UNLOCKS, member)
         } else {
-            context.put(&UNLOCKS, member, &later)
+            context.put(&PENDING_UNLOCKS, member, &later)
         }
     } else if context.time.0 < lock.unlock_ms {
         return Ok(());
@@ -281,14 +291,14 @@ pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outc
 
 /// Burns up to `units` of a member's locked and unlocking WMALL.
 pub(super) fn slash(context: &mut Context<'_, '_>, member: &AccountId, units: u64) -> Outcome {
-    let lock = Lock::of(context, member);
-    let pot = context.pot(LOCKS);
+    let lock = Lock::load(context, member);
+    let pot = context.pot(LOCKS_ACCOUNT);
     let from_locked = units.min(lock.locked);
     let from_unlocking = units.saturating_sub(from_locked).min(lock.unlocking);
     context.burn(
         &pot,
         listed_wmall(context)?,
-        add(from_locked, from_unlocking)?,
+        add_checked(from_locked, from_unlocking)?,
     )?;
 
     let locked = lock.locked.saturating_sub(from_locked);
@@ -301,22 +311,22 @@ pub(super) fn slash(context: &mut Context<'_, '_>, member: &AccountId, units: u6
     .save(context, member)
 }
 
-pub(super) fn set_group(
+pub(super) fn set_controlling_group(
     context: &mut Context<'_, '_>,
     member: &AccountId,
     group: String,
 ) -> Outcome {
     listed_wmall(context)?;
-    members::member(context, member)?;
+    members::require_member(context, member)?;
     require(
         context,
-        group.is_empty() || is_text(&group, 64),
+        group.is_empty() || is_valid_text(&group, 64),
         "a group's name has at most 64 bytes",
     )?;
 
     Lock {
         group,
-        ..Lock::of(context, member)
+        ..Lock::load(context, member)
     }
     .save(context, member)
 }
@@ -332,7 +342,7 @@ pub(super) fn active_weight(context: &Context<'_, '_>) -> u64 {
 /// Returns the unlocks that are not due yet. Those from before protocol 4 share one date.
 fn pending_unlocks(context: &Context<'_, '_>, member: &AccountId, lock: &Lock) -> Vec<(u64, u64)> {
     let mut all = context
-        .get(&UNLOCKS, member)
+        .get(&PENDING_UNLOCKS, member)
         .unwrap_or(vec![(lock.unlock_ms, lock.unlocking)]);
     all.retain(|(at_ms, _)| context.time.0 < *at_ms);
     all

@@ -25,7 +25,7 @@ pub use self::candidates::{
 use self::due::Due;
 pub use self::elections::{ELECTION, Election, RANKING};
 use self::error::Error;
-use self::execute::{hand_over, lock};
+use self::execute::{change_locked_amount, hand_over_council_powers};
 pub use self::locks::{LOCKED, Lock, VOTERS, Voter};
 pub use self::polls::{POLLS, Poll};
 pub use self::proposals::{
@@ -38,7 +38,7 @@ pub(crate) use self::roll_call::ATTENDANCE;
 pub use self::roll_call::{PRESENCE, Presence, ROLL_CALL, RollCall, unanswered};
 pub use self::rotation::{MAX_SEATS, MIN_SEATS};
 use crate::modules::prelude::*;
-use crate::wmall::{HANDED_OVER, Request, is_handed_over};
+use crate::wmall::{HANDED_OVER, Request, has_council_handed_over};
 
 pub(crate) struct Gov;
 
@@ -71,24 +71,28 @@ impl Module for Gov {
             Act::HandOver | Act::Cancel { .. } | Act::SetGroup { .. } if sender != council() => {
                 Err(Code::NotCouncil.into())
             }
-            Act::HandOver => hand_over(context),
-            Act::SetGroup { member, group } => locks::set_group(context, &member, group),
-            Act::Lock { units } => lock(context, units),
+            Act::HandOver => hand_over_council_powers(context),
+            Act::SetGroup { member, group } => {
+                locks::set_controlling_group(context, &member, group)
+            }
+            Act::Lock { units } => change_locked_amount(context, units),
             Act::Answer {
                 roll_call,
                 connected,
-            } => roll_call::answer(context, roll_call, &connected),
-            _ if !is_handed_over(context) => Err(Error::NoAssociation.into()),
+            } => roll_call::record_roll_call_answer(context, roll_call, &connected),
+            _ if !has_council_handed_over(context) => Err(Error::NoAssociation.into()),
             Act::Cancel { proposal } => proposals::cancel(context, proposal),
             Act::Stand(node) => {
-                let is_seat_key_replaced = candidates::stand(context, node)?;
+                let is_seat_key_replaced = candidates::stand_for_election(context, node)?;
                 if is_seat_key_replaced {
-                    elections::keep_seat(context, sender);
+                    elections::add_to_ranking(context, sender);
                 }
                 Ok(())
             }
-            Act::Retire => candidates::retire(context, |candidate| candidate.member == sender),
-            Act::Follow(node) => candidates::follow(context, &node),
+            Act::Retire => {
+                candidates::retire_candidate(context, |candidate| candidate.member == sender)
+            }
+            Act::Follow(node) => candidates::register_follower(context, &node),
             Act::Elect { candidates } => elections::vote(context, candidates),
             Act::Propose(motion) => proposals::propose(context, motion)
                 .map(|proposal| emit(context, NAME, &Event::Proposed { proposal })),
@@ -105,36 +109,38 @@ impl Module for Gov {
 
                 let proposal = proposals::propose(context, motion)?;
                 emit(context, NAME, &Event::Proposed { proposal });
-                polls::open(context, proposal, script, options)
+                polls::open_poll(context, proposal, script, options)
             }
-            Act::Cast { proposal, ballot } => proposals::cast(context, proposal, ballot),
+            Act::Cast { proposal, ballot } => {
+                proposals::cast_poll_ballot(context, proposal, ballot)
+            }
             Act::Vote { proposal, approves } => proposals::vote(context, proposal, approves),
         }
     }
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
-            Due::Unlock(member) => locks::release(context, &member)?,
-            Due::OpenRollCall(number) => roll_call::open(context, number),
-            Due::CloseRollCall => roll_call::close(context),
-            Due::Rotate(seats) => roll_call::rotate(context, seats),
-            Due::OpenElection => elections::open(context),
-            Due::CloseElection => elections::close(context),
+            Due::Unlock(member) => locks::pay_back_unlocked_wmall(context, &member)?,
+            Due::OpenRollCall(number) => roll_call::open_roll_call(context, number),
+            Due::CloseRollCall => roll_call::close_roll_call(context),
+            Due::Rotate(seats) => roll_call::rotate_validator_set(context, seats),
+            Due::OpenElection => elections::open_election(context),
+            Due::CloseElection => elections::close_election(context),
             Due::Tally(id) => proposals::tally(context, id)?,
-            Due::Enact(id) => proposals::enact(context, id)?,
+            Due::Enact(id) => proposals::execute_proposal(context, id)?,
             Due::Review { proposal, due_ms } => {
-                proposals::check_enacted(context, proposal, due_ms)?
+                proposals::mark_failed_unless_executed(context, proposal, due_ms)?
             }
         }
         Ok(())
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        match (caller, decoded(request)?) {
-            (EQUITY_MODULE, Request::Start) => roll_call::open(context, 1),
+        match (caller, decode_payload(request)?) {
+            (EQUITY_MODULE, Request::Start) => roll_call::open_roll_call(context, 1),
             (REWARDS_MODULE, Request::ClearAttendance) => context.delete(&ATTENDANCE, &()),
             (DUTIES_MODULE, Request::Punish(key)) => {
-                if let Some(member) = candidates::punish(context, &key)? {
+                if let Some(member) = candidates::punish_equivocator(context, &key)? {
                     elections::disqualify(context, &member);
                 }
             }
@@ -151,9 +157,9 @@ impl Module for Gov {
         // A chain that continues an earlier one inherits its seat count. Replace that with the
         // number of validators in the new genesis.
         launch.run(GOV_MODULE, |context| {
-            if context.is_active(Rule::ByElections) && is_handed_over(context) {
+            if context.is_active(Rule::ByElections) && has_council_handed_over(context) {
                 context.put(
-                    &elections::TERM_SEATS,
+                    &elections::TERM_SEAT_COUNT,
                     &(),
                     &(context.seats().keys.len() as u8),
                 );
@@ -170,6 +176,6 @@ impl Module for Gov {
     }
 
     fn overrule_council(context: &Context<'_, '_>) -> Option<Failure> {
-        is_handed_over(context).then(|| Error::NeedsProposal.into())
+        has_council_handed_over(context).then(|| Error::NeedsProposal.into())
     }
 }

@@ -6,14 +6,14 @@ use crate::modules::prelude::*;
 
 const MAX_OPTIONS: usize = 9;
 /// Maximum length of an option, and of a ballot, in bytes.
-const MAX_TEXT: usize = 64;
+const MAX_OPTION_OR_BALLOT_BYTES: usize = 64;
 /// The most ballots that a script will count. A poll that receives more fails as a whole, because
 /// rejecting only the late ballots would favour the early voters.
 const MAX_BALLOTS: usize = 1000;
 /// The work limit for checking a ballot, on top of loading the script.
-const BALLOT_WORK: u64 = 16 << 10;
+const BALLOT_CHECK_WORK_LIMIT: u64 = 16 << 10;
 /// The total work limit of a tally.
-const TALLY_WORK: u64 = 1_800_000;
+const TALLY_WORK_LIMIT: u64 = 1_800_000;
 
 /// The poll of each proposal that names a script, by the proposal's id. Needs protocol 4.
 pub const POLLS: Table<Position, Poll> = Table::new(GOV_MODULE, "polls");
@@ -41,13 +41,13 @@ fn ballot_position(proposal: u64, place: u32) -> Position {
     Position(u128::from(proposal) << 64 | u128::from(place))
 }
 
-pub(super) fn find(context: &Context<'_, '_>, proposal: u64) -> Option<Poll> {
+pub(super) fn find_poll(context: &Context<'_, '_>, proposal: u64) -> Option<Poll> {
     context
         .is_active(Rule::ScriptedPolls)
         .then(|| context.get(&POLLS, &Position(proposal.into())))?
 }
 
-pub(super) fn open(
+pub(super) fn open_poll(
     context: &mut Context<'_, '_>,
     proposal: u64,
     script: u32,
@@ -56,7 +56,9 @@ pub(super) fn open(
     approved_script(context, script)?;
     let is_valid = (2..=MAX_OPTIONS).contains(&options.len())
         && std::collections::BTreeSet::from_iter(
-            options.iter().filter(|text| is_text(text, MAX_TEXT)),
+            options
+                .iter()
+                .filter(|text| is_valid_text(text, MAX_OPTION_OR_BALLOT_BYTES)),
         )
         .len()
             == options.len();
@@ -82,7 +84,7 @@ pub(super) fn open(
 
 impl Poll {
     /// Casts or replaces a ballot.
-    pub(super) fn cast(
+    pub(super) fn cast_ballot(
         mut self,
         context: &mut Context<'_, '_>,
         proposal: u64,
@@ -92,7 +94,7 @@ impl Poll {
     ) -> Outcome {
         require(
             context,
-            is_text(&ballot, MAX_TEXT),
+            is_valid_text(&ballot, MAX_OPTION_OR_BALLOT_BYTES),
             "a ballot has 1 to 64 bytes, without control characters",
         )?;
 
@@ -100,7 +102,10 @@ impl Poll {
         let size = context
             .get(&CODE, &script.code)
             .map_or(0, |code| code.len() as u64);
-        let limit = add(script.load_work, add(size, BALLOT_WORK)?)?;
+        let limit = add_checked(
+            script.load_work,
+            add_checked(size, BALLOT_CHECK_WORK_LIMIT)?,
+        )?;
         run_script(
             context,
             &script,
@@ -115,7 +120,7 @@ impl Poll {
         let at = ballot_position(proposal, place);
         let earlier = context.get(&BALLOTS, &at).map_or(0, |(weight, _)| weight);
         self.ballots = self.ballots.max(place.saturating_add(1));
-        self.turnout = add(self.turnout.saturating_sub(earlier), weight)?;
+        self.turnout = add_checked(self.turnout.saturating_sub(earlier), weight)?;
 
         context.put(&BALLOT_INDEXES, &(proposal, voter), &place);
         context.put(&BALLOTS, &at, &(weight, ballot));
@@ -125,7 +130,7 @@ impl Poll {
 
     /// Runs the script to pick the winner, and returns whether the first option has won. A failure
     /// changes nothing.
-    pub(super) fn count(
+    pub(super) fn tally_with_script(
         mut self,
         context: &mut Context<'_, '_>,
         proposal: u64,
@@ -146,7 +151,7 @@ impl Poll {
                 .map(|(_, (weight, ballot))| format!("{weight} {ballot}")),
         );
 
-        let winner = run_script(context, &script, "tally", &arguments, TALLY_WORK)?
+        let winner = run_script(context, &script, "tally", &arguments, TALLY_WORK_LIMIT)?
             .parse::<u8>()
             .ok();
         let winner = winner

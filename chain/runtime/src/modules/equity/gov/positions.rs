@@ -4,12 +4,15 @@ use super::Gov;
 use super::{Act, CANDIDATES, LOCKED, PROPOSALS, Stage};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
-use crate::wmall::{LOCKS, PROPOSAL_DEPOSITS, WMALL};
+use crate::wmall::{LOCKS_ACCOUNT, PROPOSAL_DEPOSITS_ACCOUNT, WMALL};
 
 impl Positions for Gov {
     const ACCOUNTS: &[ModuleAccount] = &[
-        ModuleAccount::booked(LOCKS, "the locked WMALL"),
-        ModuleAccount::booked(PROPOSAL_DEPOSITS, "the deposits of proposals"),
+        ModuleAccount::for_recorded_payments(LOCKS_ACCOUNT, "the locked WMALL"),
+        ModuleAccount::for_recorded_payments(
+            PROPOSAL_DEPOSITS_ACCOUNT,
+            "the deposits of proposals",
+        ),
     ];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
@@ -34,11 +37,11 @@ impl Positions for Gov {
             };
 
             let locked = OpenPosition::new(message!("Locked WMALL"), wmall, lock.locked)
-                .closed_by(step.map(|step| step.body()));
+                .with_closing_action(step.map(|step| step.body()));
             let unlocking = OpenPosition::new(message!("Unlocking WMALL"), wmall, lock.unlocking)
-                .due(lock.unlock_ms);
+                .with_due_time(lock.unlock_ms);
             for position in [locked, unlocking] {
-                listing.add(member, pot(GOV_MODULE, LOCKS), position);
+                listing.add(member, pot(GOV_MODULE, LOCKS_ACCOUNT), position);
             }
         }
 
@@ -46,11 +49,11 @@ impl Positions for Gov {
             if proposal.stage == Stage::Voting {
                 let description =
                     message!("Deposit of proposal {proposal}", proposal = proposal.id);
-                let position =
-                    OpenPosition::new(description, wmall, proposal.deposit).due(proposal.until_ms);
+                let position = OpenPosition::new(description, wmall, proposal.deposit)
+                    .with_due_time(proposal.until_ms);
                 listing.add(
                     proposal.proposer,
-                    pot(GOV_MODULE, PROPOSAL_DEPOSITS),
+                    pot(GOV_MODULE, PROPOSAL_DEPOSITS_ACCOUNT),
                     position,
                 );
             }

@@ -3,18 +3,18 @@
 
 use wmall_ledger::{FAILED_ACTIONS, council};
 
-use super::candidates::{OFFENDERS, candidates, former_owner};
+use super::candidates::{OFFENDERS, candidates, owner_of_replaced_key};
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, TOTAL_WEIGHT};
 use super::parameters::{DELAY, DEPOSIT, QUORUM, VOTING};
 use super::polls;
 use crate::council::Act as Decision;
-use crate::framework::module::Decree;
+use crate::framework::module::ProposalRequest;
 use crate::framework::registry::action;
 use crate::members::active_sender;
 use crate::modules::prelude::*;
-use crate::wmall::{PROPOSAL_DEPOSITS, listed_wmall, treasury};
+use crate::wmall::{PROPOSAL_DEPOSITS_ACCOUNT, listed_wmall, treasury};
 
 /// Maximum length of a proposal's title in bytes.
 pub const MAX_TITLE: usize = 128;
@@ -23,15 +23,15 @@ pub const MAX_TEXT: usize = 4096;
 /// Maximum number of actions that one proposal executes.
 pub const MAX_MEASURES: usize = 16;
 /// Maximum total size of a proposal's measures in bytes.
-const MAX_BYTES: usize = 16 << 10;
+const MAX_TOTAL_MEASURE_BYTES: usize = 16 << 10;
 /// Maximum number of proposals that are open for voting: per proposer, and in total.
-const MAX_OPEN: (usize, usize) = (4, 64);
+const MAX_OPEN_PER_PROPOSER_AND_TOTAL: (usize, usize) = (4, 64);
 
 /// All proposals, by id. Ids count up from 1.
 pub const PROPOSALS: Table<Position, Proposal> = Table::new(GOV_MODULE, "proposals");
 /// The result code of each proposal that has passed but was not executed. Needs protocol 4.
 pub const PROPOSAL_FAILURES: Table<Position, u16> = Table::new(GOV_MODULE, "failures");
-pub(super) const LAST_ID: Table<(), u64> = Table::new(GOV_MODULE, "last-proposal");
+pub(super) const LAST_PROPOSAL_ID: Table<(), u64> = Table::new(GOV_MODULE, "last-proposal");
 /// The proposer of each proposal that is open for voting.
 const OPEN_PROPOSERS: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
 /// Each voter's choice and weight in a community proposal.
@@ -63,7 +63,7 @@ impl Measure {
     }
 
     /// Whether the action takes effect only with a new epoch.
-    fn needs_epoch(&self) -> bool {
+    fn needs_new_epoch(&self) -> bool {
         use Decision::{ModuleParameters, Parameters, Upgrade};
         matches!(
             Decision::of(&self.body()),
@@ -155,7 +155,7 @@ impl Proposal {
 
     /// Recounts the votes of the current validators, and the two thirds needed to pass. A validator
     /// that has equivocated counts neither as a vote nor towards the total.
-    fn count_seats(&mut self, context: &Context<'_, '_>) {
+    fn count_validator_votes(&mut self, context: &Context<'_, '_>) {
         let mut keys = context.seats().keys;
         keys.retain(|key| context.get(&OFFENDERS, key).is_none());
         self.seats.retain(|vote| keys.contains(&vote.key));
@@ -178,7 +178,7 @@ impl Proposal {
 }
 
 fn check_motion(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
-    let is_readable = is_text(&motion.title, MAX_TITLE)
+    let is_readable = is_valid_text(&motion.title, MAX_TITLE)
         && motion.text.len() <= MAX_TEXT
         && !motion
             .text
@@ -194,7 +194,7 @@ fn check_motion(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
         .iter()
         .map(|measure| measure.payload.len())
         .sum();
-    let is_small = motion.measures.len() <= MAX_MEASURES && bytes <= MAX_BYTES;
+    let is_small = motion.measures.len() <= MAX_MEASURES && bytes <= MAX_TOTAL_MEASURE_BYTES;
     require(
         context,
         is_small,
@@ -205,10 +205,10 @@ fn check_motion(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
         .measures
         .iter()
         .try_for_each(|Measure { module, payload }| {
-            call(
+            call_module(
                 context,
                 *module,
-                &Decree::Check(motion.electorate, payload.clone()),
+                &ProposalRequest::Check(motion.electorate, payload.clone()),
             )
         })
 }
@@ -235,18 +235,18 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     } else {
         active_sender(context).map(|_| context.parameter(&DEPOSIT))?
     };
-    if open.iter().filter(|other| **other == proposer).count() >= MAX_OPEN.0
-        || !is_seat && open.len() >= MAX_OPEN.1
+    if open.iter().filter(|other| **other == proposer).count() >= MAX_OPEN_PER_PROPOSER_AND_TOTAL.0
+        || !is_seat && open.len() >= MAX_OPEN_PER_PROPOSER_AND_TOTAL.1
     {
         return Err(Error::TooManyProposals.into());
     }
 
     open.push(proposer);
     context.put(&OPEN_PROPOSERS, &(), &open);
-    let pot = context.pot(PROPOSAL_DEPOSITS);
+    let pot = context.pot(PROPOSAL_DEPOSITS_ACCOUNT);
     pay(context, &proposer, &pot, listed_wmall(context)?, deposit)?;
 
-    let id = add(context.get(&LAST_ID, &()).unwrap_or(0), 1)?;
+    let id = add_checked(context.get(&LAST_PROPOSAL_ID, &()).unwrap_or(0), 1)?;
     let until_ms = deadline_after(context, &VOTING);
     let mut weight = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0);
     if context.is_active(Rule::ActiveElectorate) && motion.electorate == Electorate::Weight {
@@ -269,12 +269,12 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
         seats: Vec::new(),
     };
     match proposal.motion.electorate {
-        Electorate::Seats => proposal.count_seats(context),
-        Electorate::Weight => locks::open_vote(context, until_ms),
+        Electorate::Seats => proposal.count_validator_votes(context),
+        Electorate::Weight => locks::record_vote_opening(context, until_ms),
     }
 
     proposal.save(context);
-    context.put(&LAST_ID, &(), &id);
+    context.put(&LAST_PROPOSAL_ID, &(), &id);
     context.schedule_named(
         Priority::System,
         Time(until_ms),
@@ -302,11 +302,11 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
 
         // A member may have replaced its validator key while the old key is still in the validator
         // set. The member then votes for that seat, and the old key may not.
-        let is_own = |key: &PublicKey| former_owner(context, key) == Some(sender);
+        let is_own = |key: &PublicKey| owner_of_replaced_key(context, key) == Some(sender);
         let key = seats
             .key_of(&sender)
             .copied()
-            .filter(|key| former_owner(context, key).is_none());
+            .filter(|key| owner_of_replaced_key(context, key).is_none());
         let key = key
             .or_else(|| seats.keys.iter().copied().find(is_own))
             .or_else(candidate_key);
@@ -316,7 +316,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
 
         proposal.seats.retain(|vote| vote.key != key);
         proposal.seats.push(SeatVote { key, approves });
-        proposal.count_seats(context);
+        proposal.count_validator_votes(context);
 
         if context.is_active(Rule::ProtectiveMeasures)
             && proposal.yes >= proposal.needed
@@ -328,7 +328,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
             context.schedule_system(context.time, encode(&Due::Tally(id)));
         }
     } else {
-        ensure(polls::find(context, id).is_none(), Error::WrongBallot)?;
+        ensure(polls::find_poll(context, id).is_none(), Error::WrongBallot)?;
         let (voter, weight) = locks::voter_and_weight(context, proposal.from_ms)?;
 
         if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
@@ -345,7 +345,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         } else {
             &mut proposal.no
         };
-        *sum = add(*sum, weight)?;
+        *sum = add_checked(*sum, weight)?;
         context.put(&BALLOTS, &(id, voter), &(approves, weight));
     }
 
@@ -353,12 +353,12 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
     Ok(())
 }
 
-pub(super) fn cast(context: &mut Context<'_, '_>, id: u64, ballot: String) -> Outcome {
+pub(super) fn cast_poll_ballot(context: &mut Context<'_, '_>, id: u64, ballot: String) -> Outcome {
     let proposal = Proposal::load(context, id)?;
     ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
-    let poll = polls::find(context, id).ok_or(Error::WrongBallot)?;
+    let poll = polls::find_poll(context, id).ok_or(Error::WrongBallot)?;
     let (voter, weight) = locks::voter_and_weight(context, proposal.from_ms)?;
-    poll.cast(context, id, voter, weight, ballot)
+    poll.cast_ballot(context, id, voter, weight, ballot)
 }
 
 /// Ends a vote. The deposit goes to the treasury if the turnout was too low, unless the script
@@ -379,13 +379,15 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
 
     let is_seat_vote = proposal.motion.electorate == Electorate::Seats;
     if is_seat_vote {
-        proposal.count_seats(context);
+        proposal.count_validator_votes(context);
     }
     let Proposal {
         yes, no, needed, ..
     } = proposal;
-    let poll = polls::find(context, id);
-    let turnout = poll.as_ref().map_or(add(yes, no)?, |poll| poll.turnout);
+    let poll = polls::find_poll(context, id);
+    let turnout = poll
+        .as_ref()
+        .map_or(add_checked(yes, no)?, |poll| poll.turnout);
     let has_turnout = turnout
         >= if is_seat_vote {
             needed.div_ceil(2)
@@ -394,7 +396,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         };
 
     let has_passed = match poll {
-        Some(poll) => poll.count(context, id, needed),
+        Some(poll) => poll.tally_with_script(context, id, needed),
         None => Ok(if is_seat_vote {
             yes >= needed
         } else {
@@ -402,7 +404,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         }),
     };
 
-    let pot = context.pot(PROPOSAL_DEPOSITS);
+    let pot = context.pot(PROPOSAL_DEPOSITS_ACCOUNT);
     let is_frozen = context.is_active(Rule::Freezes) && context.is_suspended(&proposal.proposer);
     let to = if has_turnout || has_passed.is_err() || is_frozen {
         proposal.proposer
@@ -428,20 +430,24 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
 
 /// Executes a proposal's measures, and starts a new epoch if they need one. In that case, execution
 /// is postponed while another epoch change is pending.
-pub(super) fn enact(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+pub(super) fn execute_proposal(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
     if proposal.stage != Stage::Passed {
         return Ok(());
     }
 
-    let needs_epoch = proposal.motion.measures.iter().any(Measure::needs_epoch);
+    let needs_epoch = proposal
+        .motion
+        .measures
+        .iter()
+        .any(Measure::needs_new_epoch);
     if needs_epoch && context.seats().next.is_some() {
         proposal.due_ms = context.time.plus(2000).0;
         proposal.schedule_execution(context);
     } else {
         context.sender = council();
         for Measure { module, payload } in &proposal.motion.measures {
-            call(context, *module, &Decree::Enact(payload.clone()))?;
+            call_module(context, *module, &ProposalRequest::Enact(payload.clone()))?;
         }
 
         let seats = context.seats();
@@ -456,7 +462,11 @@ pub(super) fn enact(context: &mut Context<'_, '_>, id: u64) -> Outcome {
 }
 
 /// Marks a proposal as failed if its execution at `due_ms` has neither succeeded nor been postponed.
-pub(super) fn check_enacted(context: &mut Context<'_, '_>, id: u64, due_ms: u64) -> Outcome {
+pub(super) fn mark_failed_unless_executed(
+    context: &mut Context<'_, '_>,
+    id: u64,
+    due_ms: u64,
+) -> Outcome {
     let proposal = Proposal::load(context, id)?;
     if (proposal.stage, proposal.due_ms) == (Stage::Passed, due_ms) {
         Proposal {

@@ -119,13 +119,13 @@ pub fn association(state: Reader<'_>) -> Result<Association, StateError> {
 
     Ok(Association {
         since_ms: state.get(&HANDED_OVER, &())?,
-        contenders: roll_call::contender_keys(&seats, &all)
+        contenders: roll_call::validator_and_candidate_keys(&seats, &all)
             .into_iter()
             .map(contender)
             .collect::<Result<_, StateError>>()?,
         election,
         total_weight: state.get(&locks::TOTAL_WEIGHT, &())?.unwrap_or(0),
-        proposals: state.get(&proposals::LAST_ID, &())?.unwrap_or(0),
+        proposals: state.get(&proposals::LAST_PROPOSAL_ID, &())?.unwrap_or(0),
     })
 }
 
@@ -163,7 +163,7 @@ impl ModuleQuery for Query {
                     .map_or(0, |voter| voter.weight);
                 Response::Power(VotingPower { lock, weight })
             }
-            Self::Proposals { from } => Response::Proposals(page(
+            Self::Proposals { from } => Response::Proposals(read_page(
                 state,
                 &PROPOSALS,
                 from.into()..=u64::MAX.into(),

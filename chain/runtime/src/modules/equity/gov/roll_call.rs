@@ -4,18 +4,18 @@
 use wmall_rbft::MAX_VALIDATORS;
 
 use super::candidates::{
-    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, former_owner,
+    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, owner_of_replaced_key,
     save_without_retired,
 };
 use super::due::Due;
-use super::elections::{self, RANKING, TERM_SEATS};
+use super::elections::{self, RANKING, TERM_SEAT_COUNT};
 use super::error::Error;
 use super::locks::Lock;
 use super::parameters::{INTERVAL, SEATS};
 use super::rotation::{Incumbent, KeySuccession, MIN_SEATS, next_seats_one_per_member};
 use crate::members::{MEMBERS, Status};
 use crate::modules::prelude::*;
-use crate::wmall::{faulty, is_handed_over};
+use crate::wmall::{faulty, has_council_handed_over};
 
 /// The roll call that is open, if any.
 pub const ROLL_CALL: Table<(), RollCall> = Table::new(GOV_MODULE, "roll-call");
@@ -26,10 +26,10 @@ pub(crate) const ATTENDANCE: Table<(), Vec<(AccountId, u64)>> =
     Table::new(GOV_MODULE, "attendance");
 
 /// The number of roll calls in a row that a validator must miss to lose its seat.
-const MAX_MISSES: u32 = 3;
+const MISSED_ROLL_CALLS_TO_LOSE_SEAT: u32 = 3;
 /// How long validators have to answer a roll call. It is short, so that the validator set does not
 /// change because of outdated answers.
-const ANSWER_MS: u64 = 60_000;
+const ANSWER_WINDOW_MS: u64 = 60_000;
 
 /// A periodic check of which nodes are online, in which each validator reports the nodes that it is
 /// connected to.
@@ -72,7 +72,7 @@ pub fn unanswered(
 
     Ok(Some((
         call.number,
-        contender_keys(
+        validator_and_candidate_keys(
             &state.seats()?.keys,
             &state.get(&CANDIDATES, &())?.unwrap_or_default(),
         ),
@@ -80,7 +80,10 @@ pub fn unanswered(
 }
 
 /// Returns the validators, and then the other candidates.
-pub(super) fn contender_keys(seats: &[PublicKey], candidates: &[Candidate]) -> Vec<PublicKey> {
+pub(super) fn validator_and_candidate_keys(
+    seats: &[PublicKey],
+    candidates: &[Candidate],
+) -> Vec<PublicKey> {
     let others = candidates
         .iter()
         .map(|candidate| candidate.key)
@@ -88,7 +91,7 @@ pub(super) fn contender_keys(seats: &[PublicKey], candidates: &[Candidate]) -> V
     seats.iter().copied().chain(others).collect()
 }
 
-pub(super) fn open(context: &mut Context<'_, '_>, number: u64) {
+pub(super) fn open_roll_call(context: &mut Context<'_, '_>, number: u64) {
     context.put(
         &ROLL_CALL,
         &(),
@@ -100,13 +103,13 @@ pub(super) fn open(context: &mut Context<'_, '_>, number: u64) {
 
     let next = Time(deadline_after(context, &INTERVAL));
     context.schedule_system(
-        context.time.plus(ANSWER_MS).min(next),
+        context.time.plus(ANSWER_WINDOW_MS).min(next),
         encode(&Due::CloseRollCall),
     );
     context.schedule_system(next, encode(&Due::OpenRollCall(number.saturating_add(1))));
 }
 
-pub(super) fn answer(
+pub(super) fn record_roll_call_answer(
     context: &mut Context<'_, '_>,
     number: u64,
     connected: &[PublicKey],
@@ -133,7 +136,7 @@ pub(super) fn answer(
             before.saturating_add((key == sender_key || connected.contains(&key)).into()),
         )
     };
-    call.seen = contender_keys(&seats.keys, &candidates(context))
+    call.seen = validator_and_candidate_keys(&seats.keys, &candidates(context))
         .into_iter()
         .map(count)
         .collect();
@@ -146,7 +149,12 @@ pub(super) fn answer(
 /// Returns a node's count of consecutive missed roll calls after `call`. A node is present if F + 1
 /// validators have seen it, so that at least one correct validator has. A node that is a validator
 /// must also have answered.
-fn presence(call: &RollCall, seats: &[PublicKey], before: &[Presence], key: PublicKey) -> Presence {
+fn presence_after_roll_call(
+    call: &RollCall,
+    seats: &[PublicKey],
+    before: &[Presence],
+    key: PublicKey,
+) -> Presence {
     let seen = call
         .seen
         .iter()
@@ -185,7 +193,7 @@ fn record_attendance(context: &mut Context<'_, '_>, present: impl Iterator<Item 
 
 /// Marks a current validator for removal if it is not an election winner, but another member of its
 /// controlling group is. A group may hold only one seat.
-fn unseat_rivals(
+fn mark_unfit_if_group_has_winner(
     context: &Context<'_, '_>,
     all: &[Candidate],
     winners: &[PublicKey],
@@ -193,7 +201,7 @@ fn unseat_rivals(
 ) {
     let group = |key: &PublicKey| {
         let member = all.iter().find(|known| known.key == *key)?.member;
-        Some(Lock::of(context, &member).voter(&member))
+        Some(Lock::load(context, &member).voter(&member))
     };
     let taken = Vec::from_iter(winners.iter().filter_map(group));
     for seat in current
@@ -206,7 +214,7 @@ fn unseat_rivals(
 
 /// Moves the validator set one step towards the election's result. Does nothing unless `seats` is
 /// still the current set.
-pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
+pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     if context.seats().keys != seats {
         return;
     }
@@ -239,8 +247,8 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
             .iter()
             .any(|candidate| candidate.key == *key && !is_eligible(candidate));
         let is_unfit = has_left
-            || former_owner(context, key).is_some()
-            || misses(key) >= MAX_MISSES
+            || owner_of_replaced_key(context, key).is_some()
+            || misses(key) >= MISSED_ROLL_CALLS_TO_LOSE_SEAT
             || context.get(&OFFENDERS, key).is_some();
         Incumbent {
             key: *key,
@@ -251,8 +259,14 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     let mut current = Vec::from_iter(seats.iter().map(incumbent));
 
     let ranking = context.get(&RANKING, &());
-    let is_running =
-        |key: &PublicKey| misses(key) < if seats.contains(key) { MAX_MISSES } else { 1 };
+    let is_running = |key: &PublicKey| {
+        misses(key)
+            < if seats.contains(key) {
+                MISSED_ROLL_CALLS_TO_LOSE_SEAT
+            } else {
+                1
+            }
+    };
     let ranked = ranking
         .iter()
         .flatten()
@@ -265,10 +279,10 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     );
 
     let size = if context.is_active(Rule::ByElections) {
-        unseat_rivals(context, &all, &winners, &mut current);
+        mark_unfit_if_group_has_winner(context, &all, &winners, &mut current);
         let ranking = ranking.unwrap_or_default();
         let size = context
-            .get(&TERM_SEATS, &())
+            .get(&TERM_SEAT_COUNT, &())
             .map_or(ranking.len().max(seats.len()), usize::from);
         let has_challenger = all.iter().any(|known| {
             !ranking.contains(&known.member)
@@ -276,7 +290,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
                 && is_running(&known.key)
                 && is_eligible(known)
         });
-        context.put(&TERM_SEATS, &(), &(size as u8));
+        context.put(&TERM_SEAT_COUNT, &(), &(size as u8));
         let size = size.min(context.parameter(&SEATS) as usize);
 
         let keeping = current
@@ -295,7 +309,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     };
 
     let successions = Vec::from_iter(seats.iter().filter_map(|old| {
-        let member = former_owner(context, old)?;
+        let member = owner_of_replaced_key(context, old)?;
         Some(KeySuccession {
             old: *old,
             new: all.iter().find(|known| known.member == member)?.key,
@@ -317,7 +331,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     let _ = context.change_seats(keys);
 }
 
-pub(super) fn close(context: &mut Context<'_, '_>) {
+pub(super) fn close_roll_call(context: &mut Context<'_, '_>) {
     let call = context.get(&ROLL_CALL, &()).unwrap_or_default();
     let seats = context.seats();
     let all = candidates(context);
@@ -329,9 +343,9 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
         return;
     }
 
-    let now = contender_keys(&seats.keys, &all)
+    let now = validator_and_candidate_keys(&seats.keys, &all)
         .into_iter()
-        .map(|key| presence(&call, &seats.keys, &before, key));
+        .map(|key| presence_after_roll_call(&call, &seats.keys, &before, key));
     let now = Vec::from_iter(now);
     context.put(&PRESENCE, &(), &now);
     record_attendance(
@@ -342,8 +356,8 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
             .map(|seat| seat.key),
     );
 
-    if is_handed_over(context) {
+    if has_council_handed_over(context) {
         save_without_retired(context, &seats, all);
-        rotate(context, seats.keys);
+        rotate_validator_set(context, seats.keys);
     }
 }

@@ -3,7 +3,7 @@
 use super::state::{Campaign, Pool};
 use crate::exchange::PRICE_DECIMALS;
 use crate::modules::prelude::*;
-use crate::wmall::in_wmall;
+use crate::wmall::wmall_amount_part;
 
 /// An action of the growth module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -41,8 +41,8 @@ impl Action for Act {
         match self {
             Self::Start(Campaign { community, marketing, rate_bps, half_life_ms, price }) => say!(
                 "[Start|Started] rewards of {community} for activity and {marketing} for invitations",
-                community = in_wmall(community),
-                marketing = in_wmall(marketing)
+                community = wmall_amount_part(community),
+                marketing = wmall_amount_part(marketing)
             )
             .note("first_rate", Part::Share(*rate_bps))
             .note(
@@ -55,12 +55,12 @@ impl Action for Act {
             .note("price", Part::Quantity { units: *price, decimals: PRICE_DECIMALS, unit: "POINT".into() }),
             Self::Fund { pool, units, reference } => say!(
                 "[Pay|Paid] {amount} into the {pool} rewards",
-                amount = in_wmall(units),
-                pool = Part::term(pool)
+                amount = wmall_amount_part(units),
+                pool = Part::from_variant_name(pool)
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::Reclaim { pool } => {
-                say!("[Take|Took] back the excess of the {pool} rewards", pool = Part::term(pool))
+                say!("[Take|Took] back the excess of the {pool} rewards", pool = Part::from_variant_name(pool))
             }
             Self::Accept { referrer } => say!("[Accept|Accepted] the invitation of {referrer}", referrer),
             Self::Claim => say!("[Claim|Claimed] rewards in WMALL"),

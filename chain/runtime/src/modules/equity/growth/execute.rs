@@ -3,7 +3,9 @@
 use wmall_ledger::council;
 
 use super::error::Error;
-use super::state::{CAMPAIGN, Campaign, FUNDS, Fund, Pool, REFERRERS, UNCLAIMED};
+use super::state::{
+    CAMPAIGN, Campaign, Fund, POOL_FUNDS, Pool, REFERRERS, TOTAL_UNCLAIMED_REWARDS,
+};
 use super::statements::{AccountBooks, Heading};
 use crate::equity::{self, GRANTS};
 use crate::exchange::{PRICES, Price};
@@ -12,10 +14,14 @@ use crate::rewards::{EARNINGS, MAX_REBATE};
 use crate::wmall::{WMALL_DECIMALS, listed_wmall};
 
 /// The account that has the funds and the unclaimed rewards.
-pub(super) const POT: &str = "rewards";
+pub(super) const GROWTH_REWARDS_ACCOUNT: &str = "rewards";
 
 /// Returns the price at which WMALL is valued: the campaign's, or the market's if that is higher.
-pub(super) fn price(state: &impl StateSource, campaign: &Campaign, at_ms: u64) -> Read<u64> {
+pub(super) fn wmall_price_for_rewards(
+    state: &impl StateSource,
+    campaign: &Campaign,
+    at_ms: u64,
+) -> Read<u64> {
     Ok(crate::market::reference_price(state, at_ms)?
         .map_or(0, |mean| mean.price)
         .max(campaign.price))
@@ -27,7 +33,7 @@ pub(super) fn price(state: &impl StateSource, campaign: &Campaign, at_ms: u64) -
 /// Together these rewards are worth less than what the treasury keeps of the fee after paying the
 /// maximum rebate of the `rewards` module. Trading with oneself therefore loses money, even for a
 /// party that is all four recipients and receives all dividends.
-pub(super) fn reward(
+pub(super) fn credit_rewards_for_fee(
     context: &mut Context<'_, '_>,
     seller: AccountId,
     customer: Option<AccountId>,
@@ -41,13 +47,13 @@ pub(super) fn reward(
     let [.., treasury_share] = equity::income_shares(context, fee);
     // The treasury's share is computed here for one fee, but is paid on a whole period's income.
     // Rounding can overstate it here by up to two units, so subtract those.
-    let kept = portion(
+    let kept = mul_div_floor(
         treasury_share.saturating_sub(2),
         BPS.saturating_sub(context.parameter(&MAX_REBATE)),
         BPS,
     );
 
-    let price = price(context, &campaign, now_ms)?;
+    let price = wmall_price_for_rewards(context, &campaign, now_ms)?;
     // Rewards are converted to WMALL at this price, so a lower price pays more WMALL. Only ever
     // raise it, so that neither a thin market nor wash trades can inflate the rewards.
     if price > campaign.price {
@@ -55,7 +61,7 @@ pub(super) fn reward(
     }
 
     let worth = Price::new(price, WMALL_DECIMALS, BPS).affordable(kept);
-    let total = portion(
+    let total = mul_div_floor(
         worth.unwrap_or(u64::MAX),
         campaign.rate_after(now_ms.saturating_sub(since_ms)).into(),
         BPS,
@@ -79,27 +85,27 @@ pub(super) fn reward(
     ];
 
     for (account, percent, pool) in shares {
-        let mut fund = context.get(&FUNDS, &pool).unwrap_or_default();
-        let units = portion(total, percent, 100).min(fund.available());
+        let mut fund = context.get(&POOL_FUNDS, &pool).unwrap_or_default();
+        let units = mul_div_floor(total, percent, 100).min(fund.available());
         let Some(account) = account.filter(|_| units > 0) else {
             continue;
         };
 
         fund.balance = fund.balance.saturating_sub(units);
         fund.spent = fund.spent.saturating_add(units);
-        context.put(&FUNDS, &pool, &fund);
+        context.put(&POOL_FUNDS, &pool, &fund);
         context.put(
-            &UNCLAIMED,
+            &TOTAL_UNCLAIMED_REWARDS,
             &(),
             &context
-                .get(&UNCLAIMED, &())
+                .get(&TOTAL_UNCLAIMED_REWARDS, &())
                 .unwrap_or(0)
                 .saturating_add(units),
         );
 
         AccountBooks::update(context, &account, |books| {
             books.claimable = books.claimable.saturating_add(units);
-            books.add(
+            books.add_to_statement(
                 if pool == Pool::Community {
                     Heading::ActivityRewards
                 } else {
@@ -112,7 +118,7 @@ pub(super) fn reward(
     Ok(())
 }
 
-pub(super) fn start(context: &mut Context<'_, '_>, campaign: Campaign) -> Outcome {
+pub(super) fn start_campaign(context: &mut Context<'_, '_>, campaign: Campaign) -> Outcome {
     ensure(context.sender == council(), Code::NotCouncil)?;
     listed_wmall(context)?;
     require(
@@ -142,12 +148,12 @@ pub(super) fn start(context: &mut Context<'_, '_>, campaign: Campaign) -> Outcom
             "a budget is at most its allocation",
         )?;
         context.put(
-            &FUNDS,
+            &POOL_FUNDS,
             &pool,
             &Fund {
                 budget,
                 spent: 0,
-                ..context.get(&FUNDS, &pool).unwrap_or_default()
+                ..context.get(&POOL_FUNDS, &pool).unwrap_or_default()
             },
         );
     }
@@ -158,44 +164,45 @@ pub(super) fn start(context: &mut Context<'_, '_>, campaign: Campaign) -> Outcom
 }
 
 /// Returns a pool's fund, if the sender is the beneficiary of its allocation.
-fn own_fund(context: &Context<'_, '_>, pool: Pool) -> Outcome<Fund> {
+fn require_senders_fund(context: &Context<'_, '_>, pool: Pool) -> Outcome<Fund> {
     let grants = context.get(&GRANTS, &()).unwrap_or_default();
     let is_own = grants
         .iter()
         .any(|grant| grant.allocation == pool.allocation() && grant.beneficiary == context.sender);
-    ensure(is_own, Error::NotBeneficiary).map(|()| context.get(&FUNDS, &pool).unwrap_or_default())
+    ensure(is_own, Error::NotBeneficiary)
+        .map(|()| context.get(&POOL_FUNDS, &pool).unwrap_or_default())
 }
 
-pub(super) fn fund(context: &mut Context<'_, '_>, pool: Pool, units: u64) -> Outcome {
+pub(super) fn fund_pool(context: &mut Context<'_, '_>, pool: Pool, units: u64) -> Outcome {
     let asset = listed_wmall(context)?;
-    let fund = own_fund(context, pool)?;
+    let fund = require_senders_fund(context, pool)?;
     let beneficiary = context.sender;
-    require(context, units > 0, AMOUNT_RULE)?;
+    require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
 
     context.put(
-        &FUNDS,
+        &POOL_FUNDS,
         &pool,
         &Fund {
-            balance: add(fund.balance, units)?,
+            balance: add_checked(fund.balance, units)?,
             ..fund
         },
     );
 
-    let rewards = context.payee(GROWTH_MODULE, POT);
+    let rewards = context.payable_module_account(GROWTH_MODULE, GROWTH_REWARDS_ACCOUNT);
     pay(context, &beneficiary, &rewards, asset, units)
 }
 
 fn pay_sender(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     ensure(units > 0, Error::NothingToPay)?;
     let sender = context.sender;
-    let pot = context.pot(POT);
+    let pot = context.pot(GROWTH_REWARDS_ACCOUNT);
     pay(context, &pot, &sender, listed_wmall(context)?, units)
 }
 
-pub(super) fn reclaim(context: &mut Context<'_, '_>, pool: Pool) -> Outcome {
-    let fund = own_fund(context, pool)?;
+pub(super) fn reclaim_pool_excess(context: &mut Context<'_, '_>, pool: Pool) -> Outcome {
+    let fund = require_senders_fund(context, pool)?;
     context.put(
-        &FUNDS,
+        &POOL_FUNDS,
         &pool,
         &Fund {
             balance: fund.available(),
@@ -205,18 +212,18 @@ pub(super) fn reclaim(context: &mut Context<'_, '_>, pool: Pool) -> Outcome {
     pay_sender(context, fund.balance.saturating_sub(fund.available()))
 }
 
-pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn claim_rewards(context: &mut Context<'_, '_>) -> Outcome {
     let sender = context.sender;
     let units = AccountBooks::update(context, &sender, |books| {
-        books.add(Heading::RewardsClaimed, books.claimable);
+        books.add_to_statement(Heading::RewardsClaimed, books.claimable);
         std::mem::take(&mut books.claimable)
     });
 
     context.put(
-        &UNCLAIMED,
+        &TOTAL_UNCLAIMED_REWARDS,
         &(),
         &context
-            .get(&UNCLAIMED, &())
+            .get(&TOTAL_UNCLAIMED_REWARDS, &())
             .unwrap_or(0)
             .saturating_sub(units),
     );
@@ -224,7 +231,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
 }
 
 /// Records the sender's referrer. Accepting the same invitation again has no effect.
-pub(super) fn accept(context: &mut Context<'_, '_>, referrer: AccountId) -> Outcome {
+pub(super) fn accept_invitation(context: &mut Context<'_, '_>, referrer: AccountId) -> Outcome {
     let sender = context.sender;
     if let Some(known) = context.get(&REFERRERS, &sender) {
         return ensure(known == referrer, Error::HasReferrer);

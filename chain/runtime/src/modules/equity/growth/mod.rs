@@ -12,13 +12,13 @@ mod statements;
 
 pub use self::action::Act;
 use self::error::Error;
-use self::execute::POT;
+use self::execute::GROWTH_REWARDS_ACCOUNT;
 pub use self::query::{Contributor, GrowthOverview, Query};
 use self::request::Request;
-pub(crate) use self::request::{count_fee, record_movements};
+pub(crate) use self::request::{add_to_monthly_statements, reward_fee_payment};
 pub(crate) use self::state::REFERRERS;
 pub use self::state::{Campaign, Fund, Pool};
-use self::state::{FUNDS, UNCLAIMED};
+use self::state::{POOL_FUNDS, TOTAL_UNCLAIMED_REWARDS};
 use self::statements::AccountBooks;
 pub use self::statements::{Heading, MonthlyLine, MonthlyStatement};
 use crate::modules::prelude::*;
@@ -35,7 +35,7 @@ impl Module for Growth {
     const ERRORS: &'static [ResultCode] = Error::ALL;
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = ();
     type Query = Query;
     type Positions = Self;
@@ -43,25 +43,27 @@ impl Module for Growth {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Start(campaign) => execute::start(context, campaign),
+            Act::Start(campaign) => execute::start_campaign(context, campaign),
             Act::Fund {
                 pool,
                 units,
                 ref reference,
             } => once_per_reference(context, reference, &act.body(), |context| {
-                execute::fund(context, pool, units)
+                execute::fund_pool(context, pool, units)
             }),
-            Act::Reclaim { pool } => execute::reclaim(context, pool),
-            Act::Accept { referrer } => execute::accept(context, referrer),
-            Act::Claim => execute::claim(context),
+            Act::Reclaim { pool } => execute::reclaim_pool_excess(context, pool),
+            Act::Accept { referrer } => execute::accept_invitation(context, referrer),
+            Act::Claim => execute::claim_rewards(context),
         }
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        match (caller, decoded(request)?) {
+        match (caller, decode_payload(request)?) {
             (MALL_MODULE | MARKET_MODULE, Request::Book(all)) => {
                 for (account, heading, units) in all {
-                    AccountBooks::update(context, &account, |books| books.add(heading, units));
+                    AccountBooks::update(context, &account, |books| {
+                        books.add_to_statement(heading, units)
+                    });
                 }
                 Ok(())
             }
@@ -72,7 +74,7 @@ impl Module for Growth {
                     customer,
                     units,
                 },
-            ) => execute::reward(context, seller, customer, units),
+            ) => execute::credit_rewards_for_fee(context, seller, customer, units),
             _ => Err(Fault::Forbidden.into()),
         }
     }
@@ -82,16 +84,17 @@ impl Module for Growth {
             return Ok(None);
         };
 
-        let mut owed = state.get(&UNCLAIMED, &())?.unwrap_or(0);
+        let mut owed = state.get(&TOTAL_UNCLAIMED_REWARDS, &())?.unwrap_or(0);
         for pool in [Pool::Community, Pool::Marketing] {
-            let fund = state.get(&FUNDS, &pool)?.unwrap_or_default();
+            let fund = state.get(&POOL_FUNDS, &pool)?.unwrap_or_default();
             if fund.spent > fund.budget {
                 return Ok(Some("the growth rewards exceed their budget".into()));
             }
             owed = owed.saturating_add(fund.balance);
         }
 
-        let is_covered = balance(state, &pot(GROWTH_MODULE, POT), asset)? >= owed.into();
+        let is_covered =
+            balance(state, &pot(GROWTH_MODULE, GROWTH_REWARDS_ACCOUNT), asset)? >= owed.into();
         Ok((!is_covered).then(|| "the growth rewards are not covered".into()))
     }
 }

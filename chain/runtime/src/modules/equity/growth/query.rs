@@ -1,8 +1,8 @@
 //! Queries of the growth module.
 
-use super::execute::price;
-use super::state::{CAMPAIGN, Campaign, FUNDS, Fund, Pool, REFERRERS};
-use super::statements::{BOOKS, MonthlyStatement};
+use super::execute::wmall_price_for_rewards;
+use super::state::{CAMPAIGN, Campaign, Fund, POOL_FUNDS, Pool, REFERRERS};
+use super::statements::{ACCOUNT_BOOKS, MonthlyStatement};
 use crate::modules::prelude::*;
 
 /// The campaign and its funds, whose figures move in steps of 1% of their budgets.
@@ -79,19 +79,21 @@ impl ModuleQuery for Query {
                     rate_bps: last.map_or(0, |(campaign, since_ms)| {
                         campaign.rate_after(at_ms.saturating_sub(since_ms))
                     }),
-                    price: last.map_or(Ok(0), |(campaign, _)| price(&state, &campaign, at_ms))?,
+                    price: last.map_or(Ok(0), |(campaign, _)| {
+                        wmall_price_for_rewards(&state, &campaign, at_ms)
+                    })?,
                     community: state
-                        .get(&FUNDS, &Pool::Community)?
+                        .get(&POOL_FUNDS, &Pool::Community)?
                         .unwrap_or_default()
-                        .rounded(),
+                        .rounded_for_privacy(),
                     marketing: state
-                        .get(&FUNDS, &Pool::Marketing)?
+                        .get(&POOL_FUNDS, &Pool::Marketing)?
                         .unwrap_or_default()
-                        .rounded(),
+                        .rounded_for_privacy(),
                 })
             }
             Self::Account(account) => {
-                let books = state.get(&BOOKS, &account)?.unwrap_or_default();
+                let books = state.get(&ACCOUNT_BOOKS, &account)?.unwrap_or_default();
                 Response::Account(Contributor {
                     referrer: state.get(&REFERRERS, &account)?,
                     invited: books.invited,

@@ -15,7 +15,7 @@ pub(super) enum Request {
 }
 
 /// Adds each amount to its account's monthly statement, under the given heading.
-pub(crate) fn record_movements(
+pub(crate) fn add_to_monthly_statements(
     context: &mut Context<'_, '_>,
     all: impl IntoIterator<Item = (AccountId, Heading, u64)>,
 ) -> Outcome {
@@ -23,13 +23,13 @@ pub(crate) fn record_movements(
     if !context.is_active(Rule::Growth) || all.is_empty() {
         Ok(())
     } else {
-        call(context, GROWTH_MODULE, &Request::Book(all))
+        call_module(context, GROWTH_MODULE, &Request::Book(all))
     }
 }
 
 /// Credits growth rewards for a sale or a service that has paid a fee of `units` of POINT to the
 /// network. Does nothing unless a reward campaign has been started.
-pub(crate) fn count_fee(
+pub(crate) fn reward_fee_payment(
     context: &mut Context<'_, '_>,
     seller: AccountId,
     customer: Option<AccountId>,
@@ -39,7 +39,7 @@ pub(crate) fn count_fee(
         return Ok(());
     }
 
-    call(
+    call_module(
         context,
         GROWTH_MODULE,
         &Request::Fee {

@@ -6,9 +6,9 @@ use crate::modules::prelude::*;
 
 /// The most recent reward campaign, and its start time in milliseconds.
 pub(super) const CAMPAIGN: Table<(), (Campaign, u64)> = Table::new(GROWTH_MODULE, "campaign");
-pub(super) const FUNDS: Table<Pool, Fund> = Table::new(GROWTH_MODULE, "funds");
+pub(super) const POOL_FUNDS: Table<Pool, Fund> = Table::new(GROWTH_MODULE, "funds");
 /// The units of WMALL that all accounts together can claim.
-pub(super) const UNCLAIMED: Table<(), u64> = Table::new(GROWTH_MODULE, "unclaimed");
+pub(super) const TOTAL_UNCLAIMED_REWARDS: Table<(), u64> = Table::new(GROWTH_MODULE, "unclaimed");
 /// The account whose invitation each account has accepted.
 pub(crate) const REFERRERS: Table<AccountId, AccountId> = Table::new(GROWTH_MODULE, "referrers");
 
@@ -53,7 +53,7 @@ pub struct Fund {
 impl Fund {
     /// Returns the fund with `spent` rounded down to a whole percent of the budget, because exact
     /// figures would reveal individual fees.
-    pub(super) fn rounded(self) -> Self {
+    pub(super) fn rounded_for_privacy(self) -> Self {
         let hidden = self
             .spent
             .checked_rem(self.budget / 100)
@@ -102,6 +102,6 @@ impl Campaign {
             .min(16);
         let rate = u64::from(self.rate_bps) >> halvings;
         let part_ms = elapsed_ms.checked_rem(self.half_life_ms).unwrap_or(0);
-        rate.saturating_sub(portion(rate / 2, part_ms, self.half_life_ms)) as u16
+        rate.saturating_sub(mul_div_floor(rate / 2, part_ms, self.half_life_ms)) as u16
     }
 }

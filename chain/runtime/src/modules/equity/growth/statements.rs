@@ -1,14 +1,14 @@
 //! Each account's monthly statements: its commissions, rewards, advertising and reports.
 
 use crate::modules::prelude::*;
-use crate::point::in_point;
-use crate::wmall::in_wmall;
+use crate::point::point_amount_part;
+use crate::wmall::wmall_amount_part;
 
-pub(super) const BOOKS: Table<AccountId, AccountBooks> = Table::new(GROWTH_MODULE, "books");
-/// The earlier statements, by account and by their number modulo [`KEPT_STATEMENTS`].
+pub(super) const ACCOUNT_BOOKS: Table<AccountId, AccountBooks> = Table::new(GROWTH_MODULE, "books");
+/// The earlier statements, by account and by their number modulo [`MAX_PAST_STATEMENTS`].
 const PAST_STATEMENTS: Table<(AccountId, u32), MonthlyStatement> =
     Table::new(GROWTH_MODULE, "statements");
-const KEPT_STATEMENTS: u32 = 24;
+const MAX_PAST_STATEMENTS: u32 = 24;
 
 /// The kind of movement that a statement line sums.
 #[derive(
@@ -68,9 +68,9 @@ impl MonthlyLine {
     /// Returns the sum with its asset.
     pub fn amount(&self) -> Part {
         if self.heading <= Heading::ReportsBought {
-            in_point(&self.units)
+            point_amount_part(&self.units)
         } else {
-            in_wmall(&self.units)
+            wmall_amount_part(&self.units)
         }
     }
 }
@@ -110,11 +110,11 @@ impl AccountBooks {
             .map(|now| format!("{}-{:02}", now.year(), u8::from(now.month())))
             .unwrap_or_default();
 
-        let mut books = context.get(&BOOKS, account).unwrap_or_default();
+        let mut books = context.get(&ACCOUNT_BOOKS, account).unwrap_or_default();
         if books.latest.month != month && !books.latest.lines.is_empty() {
             context.put(
                 &PAST_STATEMENTS,
-                &(*account, books.closed % KEPT_STATEMENTS),
+                &(*account, books.closed % MAX_PAST_STATEMENTS),
                 &std::mem::take(&mut books.latest),
             );
             books.closed = books.closed.saturating_add(1);
@@ -122,11 +122,11 @@ impl AccountBooks {
         books.latest.month = month;
 
         let result = change(&mut books);
-        context.put(&BOOKS, account, &books);
+        context.put(&ACCOUNT_BOOKS, account, &books);
         result
     }
 
-    pub(super) fn add(&mut self, heading: Heading, units: u64) {
+    pub(super) fn add_to_statement(&mut self, heading: Heading, units: u64) {
         let lines = &mut self.latest.lines;
         match lines.iter_mut().find(|line| line.heading == heading) {
             Some(line) => {
@@ -149,8 +149,8 @@ impl AccountBooks {
         account: AccountId,
     ) -> Read<Vec<MonthlyStatement>> {
         let mut all = vec![self.latest];
-        for number in (self.closed.saturating_sub(KEPT_STATEMENTS)..self.closed).rev() {
-            all.extend(state.get(&PAST_STATEMENTS, &(account, number % KEPT_STATEMENTS))?);
+        for number in (self.closed.saturating_sub(MAX_PAST_STATEMENTS)..self.closed).rev() {
+            all.extend(state.get(&PAST_STATEMENTS, &(account, number % MAX_PAST_STATEMENTS))?);
         }
         all.retain(|statement| !statement.lines.is_empty());
         Ok(all)

@@ -2,10 +2,10 @@
 
 use super::book::{Side, Terms};
 use super::treasury::Offer;
-use crate::exchange::as_price;
+use crate::exchange::price_part;
 use crate::modules::prelude::*;
-use crate::point::in_point;
-use crate::wmall::in_wmall;
+use crate::point::point_amount_part;
+use crate::wmall::wmall_amount_part;
 
 /// A quantity of an asset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -69,7 +69,7 @@ impl Action for Act {
                 terms, reference, ..
             } => {
                 let amount = amount(&terms.asset, &terms.units);
-                let price = as_price(&terms.price);
+                let price = price_part(&terms.price);
                 match terms.side {
                     Side::Buy => say!(
                         "[Offer|Offered] to buy {amount} at {price} or less",
@@ -82,7 +82,7 @@ impl Action for Act {
                         price
                     ),
                 }
-                .reference(reference)
+                .with_reference(reference)
             }
             Self::Cancel { order } => say!("[Cancel|Cancelled] order {order}", order),
             Self::Swap {
@@ -98,7 +98,7 @@ impl Action for Act {
                     take,
                     with
                 )
-                .reference(reference)
+                .with_reference(reference)
             }
             Self::TradeWithTreasury {
                 side,
@@ -106,8 +106,8 @@ impl Action for Act {
                 limit,
                 reference,
             } => {
-                let amount = in_wmall(units);
-                let limit = in_point(limit);
+                let amount = wmall_amount_part(units);
+                let limit = point_amount_part(limit);
                 match side {
                     Side::Buy => {
                         say!(
@@ -124,14 +124,14 @@ impl Action for Act {
                         )
                     }
                 }
-                .reference(reference)
+                .with_reference(reference)
             }
             Self::SetOffer(offer) => say!(
                 "Let the treasury sell {sold} a day for at least {floor}, and buy {bought} for at most {ceiling}",
-                sold = in_wmall(&offer.subscription_limit),
-                floor = as_price(&offer.floor),
-                bought = in_wmall(&offer.redemption_limit),
-                ceiling = as_price(&offer.ceiling)
+                sold = wmall_amount_part(&offer.subscription_limit),
+                floor = price_part(&offer.floor),
+                bought = wmall_amount_part(&offer.redemption_limit),
+                ceiling = price_part(&offer.ceiling)
             ),
         }
     }

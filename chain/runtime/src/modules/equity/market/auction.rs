@@ -2,24 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use super::book::{Due, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, side_range};
-use super::clearing::{Quote, clear};
+use super::book::{Due, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, book_side_key_range};
+use super::clearing::{Quote, clear_auction};
 use super::treasury::{AUCTIONS, Auction, buyback_price};
 use crate::exchange::Price;
 use crate::modules::prelude::*;
-use crate::point::point;
-use crate::wmall::{BUYBACK, CLEARING, INCOME, WMALL};
+use crate::point::point_asset_id;
+use crate::wmall::{BUYBACK_ACCOUNT, CLEARING_ACCOUNT, INCOME_ACCOUNT, WMALL};
 
 /// The number of auctions that are kept for each asset.
-const KEPT_AUCTIONS: u64 = 1024;
+const MAX_STORED_AUCTIONS_PER_ASSET: u64 = 1024;
 
 /// Returns the bid with which the network buys back WMALL, using all the POINT in the buyback
 /// account. Returns `None` if `asset` is not WMALL, or there is no price or no funds.
 fn buyback_bid(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<Quote> {
     context.get(&WMALL, &()).filter(|wmall| *wmall == asset)?;
     let price = buyback_price(context, asset, pair)?;
-    let account = context.pot(BUYBACK);
-    let funds = context.holding(&account, point(context).ok()?).balance;
+    let account = context.pot(BUYBACK_ACCOUNT);
+    let funds = context
+        .holding(&account, point_asset_id(context).ok()?)
+        .balance;
     let units = Price::new(price, pair.decimals, BPS)
         .affordable(funds)
         .unwrap_or(u64::MAX);
@@ -45,11 +47,15 @@ fn fill_order(
     // Each trade rounds a buyer's cost up, so the funds still reserved may not pay for the rest of
     // the order. Shrink the order to what they can buy.
     let left = context.hold(order.id)?.units.saturating_sub(given);
-    if terms.side == Side::Buy && terms.funds(pair.decimals).is_none_or(|funds| funds > left) {
+    if terms.side == Side::Buy
+        && terms
+            .required_bid_funds(pair.decimals)
+            .is_none_or(|funds| funds > left)
+    {
         let bps = terms
             .commission
             .map_or(0, |commission| commission.bps.into());
-        let budget = portion(left, BPS, BPS.saturating_add(bps));
+        let budget = mul_div_floor(left, BPS, BPS.saturating_add(bps));
         terms.units = Price::new(terms.price, pair.decimals, BPS)
             .affordable(budget)
             .unwrap_or(0)
@@ -57,16 +63,16 @@ fn fill_order(
     }
 
     if terms.units == 0 {
-        pair.remove(context, &order);
+        pair.remove_order(context, &order);
         return Ok(context.capture(order.id, given)?);
     }
 
-    context.put(&ORDERS, &order.position(), &order);
+    context.put(&ORDERS, &order.book_key(), &order);
     Ok(context.capture_part(order.id, given)?)
 }
 
 /// Settles the trades. `bought_back` units go to the buyback, and are burnt.
-fn settle(
+fn settle_trades(
     context: &mut Context<'_, '_>,
     asset: AssetId,
     pair: &mut Pair,
@@ -74,9 +80,9 @@ fn settle(
     trades: Vec<(Order, u64)>,
     bought_back: u64,
 ) -> Outcome {
-    let point = point(context)?;
-    let clearing = context.pot(CLEARING);
-    let buyback = context.pot(BUYBACK);
+    let point = point_asset_id(context)?;
+    let clearing = context.pot(CLEARING_ACCOUNT);
+    let buyback = context.pot(BUYBACK_ACCOUNT);
     pay(
         context,
         &buyback,
@@ -103,7 +109,7 @@ fn settle(
             order,
             units,
             if is_bid {
-                add(value, commission)?
+                add_checked(value, commission)?
             } else {
                 units
             },
@@ -148,19 +154,20 @@ fn settle(
     pay(
         context,
         &clearing,
-        &pot(EQUITY_MODULE, INCOME),
+        &pot(EQUITY_MODULE, INCOME_ACCOUNT),
         point,
         context.holding(&clearing, point).balance,
     )
 }
 
-pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
+pub(super) fn run_auction(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
     let mut pair = Pair {
         auction_ms: None,
         ..Pair::load(context, asset)?
     };
     if context.is_active(Rule::Freezes)
-        && context.check_not_frozen(&pot(MARKET_MODULE, CLEARING), asset) == Err(Fault::Suspended)
+        && context.check_not_frozen(&pot(MARKET_MODULE, CLEARING_ACCOUNT), asset)
+            == Err(Fault::Suspended)
     {
         // The asset is frozen, so skip this auction. Schedule another, so that the orders can trade
         // once the freeze has ended.
@@ -172,7 +179,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
     }
 
     let sides = [Side::Buy, Side::Sell]
-        .map(|side| context.scan(&ORDERS, side_range(asset, side), MAX_SIDE));
+        .map(|side| context.scan(&ORDERS, book_side_key_range(asset, side), MAX_SIDE));
     let open = sides
         .into_iter()
         .flatten()
@@ -198,7 +205,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
             .chain(buyback_bid(context, asset, &pair)),
     );
 
-    if let Some((price, fills)) = clear(&quotes, context.protocol()) {
+    if let Some((price, fills)) = clear_auction(&quotes, context.protocol()) {
         let bought_back = fills.get(orders.len()).copied().unwrap_or(0);
         let trades = Vec::from_iter(
             orders
@@ -211,7 +218,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
             .filter(|(order, _)| order.terms.side == Side::Sell);
         let units = sales.map(|(_, units)| *units).fold(0, u64::saturating_add);
         let unit_price = Price::new(price, pair.decimals, BPS);
-        settle(context, asset, &mut pair, unit_price, trades, bought_back)?;
+        settle_trades(context, asset, &mut pair, unit_price, trades, bought_back)?;
 
         let auction = Auction {
             time_ms: context.time.0,
@@ -224,11 +231,11 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
 
         context.put(
             &AUCTIONS,
-            &position(asset.0, pair.auctions.into()),
+            &position_in_group(asset.0, pair.auctions.into()),
             &auction,
         );
-        if let Some(old) = pair.auctions.checked_sub(KEPT_AUCTIONS) {
-            context.delete(&AUCTIONS, &position(asset.0, old.into()));
+        if let Some(old) = pair.auctions.checked_sub(MAX_STORED_AUCTIONS_PER_ASSET) {
+            context.delete(&AUCTIONS, &position_in_group(asset.0, old.into()));
         }
         pair.auctions = pair.auctions.saturating_add(1);
     }

@@ -9,9 +9,9 @@ use super::parameters::{INTERVAL, MAX_COMMISSION, MAX_LIFE, MIN_VALUE};
 use crate::exchange::{PRICES, Price};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
-use crate::point::{in_point, point};
+use crate::point::{point_amount_part, point_asset_id};
 use crate::points::MERCHANTS;
-use crate::wmall::{CLEARING, WMALL};
+use crate::wmall::{CLEARING_ACCOUNT, WMALL};
 
 /// Maximum number of orders on each side of a book.
 pub const MAX_SIDE: usize = 256;
@@ -23,8 +23,8 @@ pub const MAX_ORDERS: (usize, usize) = (16, 128);
 pub const PAIRS: Table<AssetId, Pair> = Table::new(MARKET_MODULE, "pairs");
 /// The open orders, by asset, side and id.
 pub const ORDERS: Table<Position, Order> = Table::new(MARKET_MODULE, "orders");
-/// The positions of the open orders, by owner and id; see [`owner_position`].
-pub(super) const OWN_ORDERS: Table<Position, u128> = Table::new(MARKET_MODULE, "own-orders");
+/// The positions of the open orders, by owner and id; see [`owner_index_key`].
+pub(super) const ORDERS_BY_OWNER: Table<Position, u128> = Table::new(MARKET_MODULE, "own-orders");
 
 /// Whether an order buys or sells its asset for POINT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -109,43 +109,44 @@ pub(crate) enum Due {
     Brokerage(Vec<(AccountId, u64)>),
 }
 
-fn book_position(asset: AssetId, side: Side, id: u64) -> Position {
+fn order_book_key(asset: AssetId, side: Side, id: u64) -> Position {
     Position(u128::from(asset.0) << 96 | (side as u128) << 64 | u128::from(id))
 }
 
-/// Returns an order's key in `OWN_ORDERS`: 80 bits of the owner's account, then 48 bits of the
+/// Returns an order's key in `ORDERS_BY_OWNER`: 80 bits of the owner's account, then 48 bits of the
 /// order's id.
-pub(super) fn owner_position(owner: &AccountId, id: u64) -> Position {
+pub(super) fn owner_index_key(owner: &AccountId, id: u64) -> Position {
     Position(u128::from_be_bytes(owner.prefix()) >> 48 << 48 | u128::from(id << 16 >> 16))
 }
 
-pub(super) fn orders_of(owner: &AccountId) -> RangeInclusive<u128> {
-    owner_position(owner, 0).0..=owner_position(owner, u64::MAX).0
+pub(super) fn owner_index_range(owner: &AccountId) -> RangeInclusive<u128> {
+    owner_index_key(owner, 0).0..=owner_index_key(owner, u64::MAX).0
 }
 
 /// Returns the positions of one side of a book.
-pub(super) fn side_range(asset: AssetId, side: Side) -> RangeInclusive<u128> {
-    book_position(asset, side, 0).0..=book_position(asset, side, u64::MAX).0
+pub(super) fn book_side_key_range(asset: AssetId, side: Side) -> RangeInclusive<u128> {
+    order_book_key(asset, side, 0).0..=order_book_key(asset, side, u64::MAX).0
 }
 
 impl Terms {
     /// Returns the broker's part of `point` units of POINT.
     pub(super) fn commission_on(&self, point: u64) -> u64 {
-        self.commission
-            .map_or(0, |commission| portion(point, commission.bps.into(), BPS))
+        self.commission.map_or(0, |commission| {
+            mul_div_floor(point, commission.bps.into(), BPS)
+        })
     }
 
     /// Returns the POINT that a buy order must reserve: its cost at the limit price plus the
     /// broker's commission. Returns `None` on overflow.
-    pub(super) fn funds(&self, decimals: u8) -> Option<u64> {
+    pub(super) fn required_bid_funds(&self, decimals: u8) -> Option<u64> {
         let cost = Price::new(self.price, decimals, BPS).cost(self.units)?;
         cost.checked_add(self.commission_on(cost))
     }
 }
 
 impl Order {
-    pub(super) fn position(&self) -> Position {
-        book_position(self.terms.asset, self.terms.side, self.id)
+    pub(super) fn book_key(&self) -> Position {
+        order_book_key(self.terms.asset, self.terms.side, self.id)
     }
 
     /// Returns the key that breaks ties between orders of the same price: the block height, then
@@ -187,7 +188,7 @@ impl Pair {
         })
     }
 
-    fn count(&mut self, side: Side) -> &mut u16 {
+    fn order_count_mut(&mut self, side: Side) -> &mut u16 {
         if side == Side::Buy {
             &mut self.bids
         } else {
@@ -212,17 +213,18 @@ impl Pair {
     }
 
     /// Takes an order out of the book. The caller closes its hold.
-    pub(super) fn remove(&mut self, context: &mut Context<'_, '_>, order: &Order) {
-        context.delete(&OWN_ORDERS, &owner_position(&order.owner, order.id));
-        context.delete(&ORDERS, &order.position());
+    pub(super) fn remove_order(&mut self, context: &mut Context<'_, '_>, order: &Order) {
+        context.delete(&ORDERS_BY_OWNER, &owner_index_key(&order.owner, order.id));
+        context.delete(&ORDERS, &order.book_key());
         context.cancel_named(Priority::User, Time(order.until_ms), &order.id);
-        *self.count(order.terms.side) = self.count(order.terms.side).saturating_sub(1);
+        *self.order_count_mut(order.terms.side) =
+            self.order_count_mut(order.terms.side).saturating_sub(1);
     }
 
     /// Removes an order and voids its hold. If the order has expired, the ledger releases the hold
     /// instead.
-    fn withdraw(&mut self, context: &mut Context<'_, '_>, order: &Order) -> Outcome {
-        self.remove(context, order);
+    fn remove_and_refund_order(&mut self, context: &mut Context<'_, '_>, order: &Order) -> Outcome {
+        self.remove_order(context, order);
         if context.time.0 < order.until_ms {
             Ok(context.void(order.id)?)
         } else {
@@ -257,7 +259,7 @@ fn check_terms(
         .ok_or(Code::Overflow)?;
     let rule = format!(
         "an order must be worth at least {} (market.min_order)",
-        in_point(&min)
+        point_amount_part(&min)
     );
     require(context, value >= min, &rule)?;
 
@@ -278,7 +280,11 @@ fn check_terms(
 /// Makes room on a full side of the book by evicting its lowest bid or highest ask, so that
 /// worthless orders cannot block the book. The new order must outrank the evicted order. It also
 /// cannot be cancelled before the next auction, so that nobody can empty the book for free.
-fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -> Outcome {
+fn evict_worst_priced_order(
+    context: &mut Context<'_, '_>,
+    pair: &mut Pair,
+    order: &mut Order,
+) -> Outcome {
     order.firm_ms = pair
         .auction_ms
         .filter(|at_ms| *at_ms < order.until_ms)
@@ -286,14 +292,14 @@ fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -
 
     let held = |terms: &Terms| {
         if terms.side == Side::Buy {
-            terms.funds(pair.decimals)
+            terms.required_bid_funds(pair.decimals)
         } else {
             Some(terms.units)
         }
     };
     let all = context.scan(
         &ORDERS,
-        side_range(order.terms.asset, order.terms.side),
+        book_side_key_range(order.terms.asset, order.terms.side),
         MAX_SIDE,
     );
     let evictable = all.into_iter().map(|(_, other)| other).filter(|other| {
@@ -304,10 +310,14 @@ fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -
         .max_by_key(Order::eviction_rank)
         .filter(|worst| worst.eviction_rank() > order.eviction_rank())
         .ok_or(Error::BookFull)?;
-    pair.withdraw(context, &worst)
+    pair.remove_and_refund_order(context, &worst)
 }
 
-pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u64) -> Outcome {
+pub(super) fn place_order(
+    context: &mut Context<'_, '_>,
+    terms: Terms,
+    valid_for_ms: u64,
+) -> Outcome {
     let mut pair = Pair::load(context, terms.asset)?;
     let owner = context.sender;
     check_terms(context, &terms, pair.decimals, valid_for_ms)?;
@@ -315,17 +325,25 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
     let is_maker = members::active_member(context, &owner, Role::MarketMaker).is_ok();
     let max = if is_maker { MAX_ORDERS.1 } else { MAX_ORDERS.0 };
     ensure(
-        context.scan(&OWN_ORDERS, orders_of(&owner), max).len() != max,
+        context
+            .scan(&ORDERS_BY_OWNER, owner_index_range(&owner), max)
+            .len()
+            != max,
         Error::TooManyOrders,
     )?;
 
-    let point = point(context)?;
-    let until_ms = add(context.time.0, valid_for_ms)?;
+    let point = point_asset_id(context)?;
+    let until_ms = add_checked(context.time.0, valid_for_ms)?;
     let (asset, units) = match terms.side {
-        Side::Buy => (point, terms.funds(pair.decimals).ok_or(Code::Overflow)?),
+        Side::Buy => (
+            point,
+            terms
+                .required_bid_funds(pair.decimals)
+                .ok_or(Code::Overflow)?,
+        ),
         Side::Sell => (terms.asset, terms.units),
     };
-    let payee = context.pot(CLEARING);
+    let payee = context.pot(CLEARING_ACCOUNT);
     let id = context.place_hold(HoldTerms {
         payer: owner,
         payee,
@@ -347,42 +365,42 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
     };
 
     pair.schedule_auction(context, terms.asset);
-    if usize::from(*pair.count(terms.side)) >= MAX_SIDE {
-        displace(context, &mut pair, &mut order)?;
+    if usize::from(*pair.order_count_mut(terms.side)) >= MAX_SIDE {
+        evict_worst_priced_order(context, &mut pair, &mut order)?;
     }
 
     context.put(
-        &OWN_ORDERS,
-        &owner_position(&owner, id),
-        &order.position().0,
+        &ORDERS_BY_OWNER,
+        &owner_index_key(&owner, id),
+        &order.book_key().0,
     );
-    context.put(&ORDERS, &order.position(), &order);
+    context.put(&ORDERS, &order.book_key(), &order);
     context.schedule_named(
         Priority::User,
         Time(until_ms),
         &id,
-        encode(&Due::Expire(order.position().0)),
+        encode(&Due::Expire(order.book_key().0)),
     );
-    *pair.count(terms.side) = pair.count(terms.side).saturating_add(1);
+    *pair.order_count_mut(terms.side) = pair.order_count_mut(terms.side).saturating_add(1);
     context.put(&PAIRS, &terms.asset, &pair);
     Ok(())
 }
 
 /// Withdraws the order at a position, if it is still open.
-pub(super) fn withdraw_at(context: &mut Context<'_, '_>, at: u128) -> Outcome {
+pub(super) fn withdraw_order_at(context: &mut Context<'_, '_>, at: u128) -> Outcome {
     let Some(order) = context.get(&ORDERS, &Position(at)) else {
         return Ok(());
     };
 
     let mut pair = Pair::load(context, order.terms.asset)?;
-    pair.withdraw(context, &order)?;
+    pair.remove_and_refund_order(context, &order)?;
     context.put(&PAIRS, &order.terms.asset, &pair);
     Ok(())
 }
 
-pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+pub(super) fn cancel_order(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let at = context
-        .get(&OWN_ORDERS, &owner_position(&context.sender, id))
+        .get(&ORDERS_BY_OWNER, &owner_index_key(&context.sender, id))
         .filter(|at| *at as u64 == id);
     let order = at
         .and_then(|at| context.get(&ORDERS, &Position(at)))
@@ -391,6 +409,6 @@ pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     if context.time.0 < order.firm_ms {
         Err(Error::OrderIsFirm.into())
     } else {
-        withdraw_at(context, order.position().0)
+        withdraw_order_at(context, order.book_key().0)
     }
 }

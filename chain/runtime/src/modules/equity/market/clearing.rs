@@ -62,7 +62,7 @@ fn clearing_price(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
 
 /// Returns the price, and the units that each quote trades. Better prices trade first, and quotes with the same price
 /// share in proportion. Returns `None` if no bid reaches an ask.
-pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> {
+pub(crate) fn clear_auction(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> {
     let (price, volume) = clearing_price(quotes, protocol)?;
     let mut fills = vec![0u64; quotes.len()];
     for is_bid in [true, false] {

@@ -12,7 +12,11 @@ pub(super) fn swap(
     take: Quantity,
 ) -> Outcome {
     let sender = context.sender;
-    require(context, give.units > 0 && take.units > 0, AMOUNT_RULE)?;
+    require(
+        context,
+        give.units > 0 && take.units > 0,
+        ZERO_AMOUNT_MESSAGE,
+    )?;
     require(
         context,
         with != sender && give.asset != take.asset,

@@ -17,7 +17,7 @@ use wmall_ledger::{HOLDS, council};
 
 pub use self::action::{Act, Quantity};
 pub use self::book::{Commission, MAX_ORDERS, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, Terms};
-use self::book::{Due, OWN_ORDERS, owner_position};
+use self::book::{Due, ORDERS_BY_OWNER, owner_index_key};
 use self::error::Error;
 use self::execute::swap;
 use self::query::Query;
@@ -64,9 +64,9 @@ impl Module for Market {
                 valid_for_ms,
                 reference,
             } => once_per_reference(context, &reference, &body, |context| {
-                book::place(context, terms, valid_for_ms)
+                book::place_order(context, terms, valid_for_ms)
             }),
-            Act::Cancel { order } => book::cancel(context, order),
+            Act::Cancel { order } => book::cancel_order(context, order),
             Act::Swap {
                 with,
                 give,
@@ -81,7 +81,7 @@ impl Module for Market {
                 reference,
                 ..
             } => once_per_reference(context, &reference, &body, |context| {
-                treasury::trade(context, side, units, limit)
+                treasury::trade_with_treasury(context, side, units, limit)
             }),
             Act::SetOffer(_) if context.sender != council() => Err(Code::NotCouncil.into()),
             Act::SetOffer(offer) => {
@@ -99,9 +99,9 @@ impl Module for Market {
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
-            Due::Auction(asset) => auction::run(context, asset),
-            Due::Expire(at) => book::withdraw_at(context, at),
-            Due::Brokerage(all) => growth::record_movements(
+            Due::Auction(asset) => auction::run_auction(context, asset),
+            Due::Expire(at) => book::withdraw_order_at(context, at),
+            Due::Brokerage(all) => growth::add_to_monthly_statements(
                 context,
                 all.into_iter()
                     .map(|(broker, units)| (broker, Heading::Brokerage, units)),
@@ -110,7 +110,7 @@ impl Module for Market {
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let (EQUITY_MODULE, Request::BuyBack) = (caller, decoded(request)?) else {
+        let (EQUITY_MODULE, Request::BuyBack) = (caller, decode_payload(request)?) else {
             return Err(Fault::Forbidden.into());
         };
 
@@ -125,11 +125,11 @@ impl Module for Market {
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
         let mut counts = BTreeMap::<AssetId, (u16, u16)>::new();
-        for order @ Order { id, terms, .. } in all(state, &ORDERS)? {
+        for order @ Order { id, terms, .. } in read_all_values(state, &ORDERS)? {
             let pair = state.get(&PAIRS, &terms.asset)?.unwrap_or_default();
             let (bids, asks) = counts.entry(terms.asset).or_insert((pair.bids, pair.asks));
             let (count, needed) = match terms.side {
-                Side::Buy => (bids, terms.funds(pair.decimals)),
+                Side::Buy => (bids, terms.required_bid_funds(pair.decimals)),
                 Side::Sell => (asks, Some(terms.units)),
             };
             *count = count.wrapping_sub(1);
@@ -139,8 +139,8 @@ impl Module for Market {
                 .get(&HOLDS, &Position(id.into()))?
                 .is_none_or(|hold| Some(hold.terms.units) >= needed);
             if !is_funded
-                || state.get(&OWN_ORDERS, &owner_position(&order.owner, id))?
-                    != Some(order.position().0)
+                || state.get(&ORDERS_BY_OWNER, &owner_index_key(&order.owner, id))?
+                    != Some(order.book_key().0)
             {
                 return Ok(Some(format!(
                     "order {id} is not funded, or not listed for its owner"

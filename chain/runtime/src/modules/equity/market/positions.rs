@@ -4,13 +4,13 @@ use super::Market;
 use super::{Act, ORDERS};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
-use crate::wmall::{BUYBACK, CLEARING};
+use crate::wmall::{BUYBACK_ACCOUNT, CLEARING_ACCOUNT};
 use wmall_ledger::{HOLDS, held};
 
 impl Positions for Market {
     const ACCOUNTS: &[ModuleAccount] = &[
-        ModuleAccount::booked(CLEARING, "the market"),
-        ModuleAccount::booked(BUYBACK, "the buyback"),
+        ModuleAccount::for_recorded_payments(CLEARING_ACCOUNT, "the market"),
+        ModuleAccount::for_recorded_payments(BUYBACK_ACCOUNT, "the buyback"),
     ];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
@@ -22,9 +22,9 @@ impl Positions for Market {
 
             let description = message!("Market order {order}", order = order.id);
             let position = OpenPosition::new(description, hold.terms.asset, hold.terms.units)
-                .outgoing()
-                .closed_by(Act::Cancel { order: order.id }.body())
-                .due(order.until_ms);
+                .mark_as_outgoing()
+                .with_closing_action(Act::Cancel { order: order.id }.body())
+                .with_due_time(order.until_ms);
             listing.add(order.owner, held(), position);
         }
         Ok(())

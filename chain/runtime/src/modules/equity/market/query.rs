@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::book::{
-    MAX_ORDERS, MAX_SIDE, ORDERS, OWN_ORDERS, Order, PAIRS, Side, orders_of, side_range,
+    MAX_ORDERS, MAX_SIDE, ORDERS, ORDERS_BY_OWNER, Order, PAIRS, Side, book_side_key_range,
+    owner_index_range,
 };
 use super::parameters::MARGIN;
-use super::treasury::{self, AUCTIONS, Auction, OFFER, OFFER_USAGE};
+use super::treasury::{self, AUCTIONS, Auction, DAILY_OFFER_USAGE, OFFER};
 use crate::exchange::Price;
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -69,10 +70,12 @@ pub(crate) enum Response {
     Treasury(TreasuryQuote),
 }
 
-pub(super) fn book(state: Reader<'_>, asset: AssetId) -> Result<Book, StateError> {
+pub(super) fn order_book_summary(state: Reader<'_>, asset: AssetId) -> Result<Book, StateError> {
     let levels = |side| {
         let mut all = BTreeMap::<u64, u64>::new();
-        for Order { terms, .. } in page(state, &ORDERS, side_range(asset, side), MAX_SIDE)? {
+        for Order { terms, .. } in
+            read_page(state, &ORDERS, book_side_key_range(asset, side), MAX_SIDE)?
+        {
             all.entry(terms.price)
                 .and_modify(|sum| *sum = sum.saturating_add(terms.units))
                 .or_insert(terms.units);
@@ -85,7 +88,7 @@ pub(super) fn book(state: Reader<'_>, asset: AssetId) -> Result<Book, StateError
         bids: levels(Side::Buy)?.rev().collect(),
         asks: levels(Side::Sell)?.collect(),
         auction_ms: pair.auction_ms,
-        auctions: page(
+        auctions: read_page(
             state,
             &AUCTIONS,
             treasury::last_auctions_range(asset, &pair, PAGE as u64),
@@ -105,16 +108,16 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
     let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
     let recent = match state.is_active(Rule::ReferencePrice)? {
         true => Vec::from_iter(treasury::reference_price(&state, at_ms)?),
-        false => page(
+        false => read_page(
             state,
             &AUCTIONS,
-            treasury::last_auctions_range(asset, &pair, treasury::RECENT_AUCTIONS),
+            treasury::last_auctions_range(asset, &pair, treasury::RECENT_AUCTION_COUNT),
             PAGE,
         )?,
     };
 
     let used = state
-        .get(&OFFER_USAGE, &side)?
+        .get(&DAILY_OFFER_USAGE, &side)?
         .filter(|(day, _)| *day == at_ms / DAY_MS)
         .map_or(0, |(_, used)| used);
     let price = offer.price(side, &recent, at_ms, state.module_parameter(&MARGIN)?.0);
@@ -136,7 +139,7 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
 
     Ok(TreasuryQuote {
         price,
-        left_today: offer.limit(side).saturating_sub(used).min(covered),
+        left_today: offer.daily_limit(side).saturating_sub(used).min(covered),
     })
 }
 
@@ -152,9 +155,14 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
-            Self::Book(asset) => Response::Book(book(state, asset)?),
+            Self::Book(asset) => Response::Book(order_book_summary(state, asset)?),
             Self::Orders(account) => {
-                let own = page(state, &OWN_ORDERS, orders_of(&account), MAX_ORDERS.1)?;
+                let own = read_page(
+                    state,
+                    &ORDERS_BY_OWNER,
+                    owner_index_range(&account),
+                    MAX_ORDERS.1,
+                )?;
                 let orders = own
                     .into_iter()
                     .filter_map(|at| state.get(&ORDERS, &Position(at)).transpose());

@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 use super::book::{Pair, Side};
 use super::error::Error;
 use super::parameters::{MARGIN, MIN_VOLUME};
-use crate::exchange::{Price, within_limit};
+use crate::exchange::{Price, ensure_within_limit};
 use crate::modules::prelude::*;
-use crate::point::point;
+use crate::point::point_asset_id;
 use crate::wmall::{Request, WMALL_DECIMALS, listed_wmall, treasury};
 
 /// The last 1,024 auctions of each asset that have traded, by asset and number.
@@ -16,7 +16,8 @@ pub const AUCTIONS: Table<Position, Auction> = Table::new(MARKET_MODULE, "auctio
 pub const OFFER: Table<(), Offer> = Table::new(MARKET_MODULE, "offer");
 /// For purchases from the treasury and for sales to it: the last UTC day with such a trade, and the
 /// units of WMALL traded on that day. This enforces the daily limits.
-pub(super) const OFFER_USAGE: Table<Side, (u64, u64)> = Table::new(MARKET_MODULE, "offer-used");
+pub(super) const DAILY_OFFER_USAGE: Table<Side, (u64, u64)> =
+    Table::new(MARKET_MODULE, "offer-used");
 /// The value (price times units) and the volume of the WMALL traded in each recent hour. Needs
 /// protocol 4.
 const HOURLY_TRADES: Table<(), std::collections::BTreeMap<u64, (u128, u64)>> =
@@ -25,7 +26,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// Before protocol 4, the treasury and the buyback base their prices on this many of the latest
 /// auctions.
-pub(super) const RECENT_AUCTIONS: u64 = 8;
+pub(super) const RECENT_AUCTION_COUNT: u64 = 8;
 
 /// An auction that has traded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -60,8 +61,8 @@ pub struct Offer {
 
 /// Returns the positions of the last `count` auctions.
 pub(super) fn last_auctions_range(asset: AssetId, pair: &Pair, count: u64) -> RangeInclusive<u128> {
-    position(asset.0, pair.auctions.saturating_sub(count).into()).0
-        ..=position(asset.0, pair.auctions.into()).0
+    position_in_group(asset.0, pair.auctions.saturating_sub(count).into()).0
+        ..=position_in_group(asset.0, pair.auctions.into()).0
 }
 
 /// Adds an auction of WMALL to the hourly totals, and prunes the hours older than a day.
@@ -101,7 +102,7 @@ pub(crate) fn reference_price(state: &impl StateSource, now_ms: u64) -> Read<Opt
     Ok((units >= state.value(&MIN_VOLUME)?).then_some(mean))
 }
 
-fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction> {
+fn recent_prices(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction> {
     if context.is_active(Rule::ReferencePrice) {
         return Vec::from_iter(reference_price(context, context.time.0).ok().flatten());
     }
@@ -109,8 +110,8 @@ fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction
     context
         .scan(
             &AUCTIONS,
-            last_auctions_range(asset, pair, RECENT_AUCTIONS),
-            RECENT_AUCTIONS as usize,
+            last_auctions_range(asset, pair, RECENT_AUCTION_COUNT),
+            RECENT_AUCTION_COUNT as usize,
         )
         .into_iter()
         .map(|(_, found)| found)
@@ -118,7 +119,7 @@ fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction
 }
 
 fn add_margin(price: u64, bps: u64) -> u64 {
-    price.saturating_add(portion(price, bps, BPS))
+    price.saturating_add(mul_div_floor(price, bps, BPS))
 }
 
 impl Offer {
@@ -140,12 +141,12 @@ impl Offer {
         Some(match side {
             Side::Buy => add_margin(prices.max()?, margin_bps).max(self.floor),
             Side::Sell => {
-                portion(prices.min()?, BPS.saturating_sub(margin_bps), BPS).min(self.ceiling)
+                mul_div_floor(prices.min()?, BPS.saturating_sub(margin_bps), BPS).min(self.ceiling)
             }
         })
     }
 
-    pub(super) fn limit(&self, side: Side) -> u64 {
+    pub(super) fn daily_limit(&self, side: Side) -> u64 {
         if side == Side::Buy {
             self.subscription_limit
         } else {
@@ -157,7 +158,7 @@ impl Offer {
 /// Returns the buyback's limit price, or `None` without a recent price. Under
 /// `Rule::BuybackNeedsOffer`, the treasury must also have made an offer.
 pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<u64> {
-    let lowest = recent(context, asset, pair)
+    let lowest = recent_prices(context, asset, pair)
         .iter()
         .map(|auction| auction.price)
         .min()?;
@@ -169,28 +170,33 @@ pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pa
 }
 
 /// The sender buys `units` of WMALL from the treasury or sells them to it, within `limit` units of POINT.
-pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit: u64) -> Outcome {
+pub(super) fn trade_with_treasury(
+    context: &mut Context<'_, '_>,
+    side: Side,
+    units: u64,
+    limit: u64,
+) -> Outcome {
     let wmall = listed_wmall(context)?;
-    let point = point(context)?;
+    let point = point_asset_id(context)?;
     let holder = context.sender;
 
     let offer = context.get(&OFFER, &()).ok_or(Error::NoOffer)?;
-    let recent = recent(context, wmall, &Pair::load(context, wmall)?);
+    let recent = recent_prices(context, wmall, &Pair::load(context, wmall)?);
     let price = offer
         .price(side, &recent, context.time.0, context.parameter(&MARGIN))
         .ok_or(Error::NoOffer)?;
 
-    let (mut day, mut used) = context.get(&OFFER_USAGE, &side).unwrap_or_default();
+    let (mut day, mut used) = context.get(&DAILY_OFFER_USAGE, &side).unwrap_or_default();
     if !try_add_to_daily_total(
         &mut day,
         &mut used,
         context.time.0,
         units,
-        offer.limit(side),
+        offer.daily_limit(side),
     ) {
         return Err(Error::OfferExhausted.into());
     }
-    context.put(&OFFER_USAGE, &side, &(day, used));
+    context.put(&DAILY_OFFER_USAGE, &side, &(day, used));
 
     let price = Price::new(price, WMALL_DECIMALS, BPS);
     let value = if side == Side::Buy {
@@ -199,7 +205,7 @@ pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit
         price.proceeds(units)
     }
     .ok_or(Code::Overflow)?;
-    within_limit(if side == Side::Buy {
+    ensure_within_limit(if side == Side::Buy {
         value <= limit
     } else {
         value >= limit

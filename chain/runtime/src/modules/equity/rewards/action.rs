@@ -3,7 +3,7 @@
 use super::state::Budget;
 use super::storage::{Attestors, NodeFigures, Registration};
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 /// An action of the rewards module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -49,8 +49,8 @@ impl Action for Act {
         match self {
             Self::SetBudget(Budget { trade, storage }) => say!(
                 "Set rewards per period of {trade} for trade and {storage} for storage",
-                trade = in_point(trade),
-                storage = in_point(storage)
+                trade = point_amount_part(trade),
+                storage = point_amount_part(storage)
             ),
             Self::SetAttestors(Attestors {
                 accounts,

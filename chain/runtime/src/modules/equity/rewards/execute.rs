@@ -6,8 +6,8 @@ use super::parameters::{COMMUNITY, MAX_REBATE, PERIOD};
 use super::state::{self, BUDGET, Earnings, OPEN_PERIOD, PERIODS, Period};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
-use crate::point::point;
-use crate::wmall::REWARDS;
+use crate::point::point_asset_id;
+use crate::wmall::REWARDS_ACCOUNT;
 
 pub(super) fn begin_period(context: &mut Context<'_, '_>, number: u32) {
     let from_ms = context.time.0;
@@ -48,7 +48,7 @@ pub(super) fn close_period(context: &mut Context<'_, '_>) -> Outcome {
 /// Counts a fee towards the rewards of a merchant and its community. The rewards stay below the
 /// treasury's share of the fee. A merchant therefore cannot profit from fake trades, even if it
 /// holds all WMALL and receives the dividends too.
-pub(super) fn count_fees(
+pub(super) fn count_fee_towards_rewards(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     units: u64,
@@ -56,7 +56,7 @@ pub(super) fn count_fees(
     let mut period = context
         .get(&OPEN_PERIOD, &())
         .ok_or(crate::equity::Error::NotListed)?;
-    let community_share = share(context, units, &COMMUNITY);
+    let community_share = share_by_parameter(context, units, &COMMUNITY);
     let number = period.number;
 
     let mut count = |context: &mut Context<'_, '_>, account: &AccountId, units: u64| {
@@ -64,7 +64,7 @@ pub(super) fn count_fees(
         period.fees = period.fees.saturating_add(units);
         // The treasury's share is computed here for one fee, but is paid on a whole period's
         // income. Rounding can overstate it here by up to two units, so subtract those.
-        let cap = share(context, treasury_share.saturating_sub(2), &MAX_REBATE);
+        let cap = share_by_parameter(context, treasury_share.saturating_sub(2), &MAX_REBATE);
         period.trade_reward = period.trade_reward.saturating_add(cap);
         Earnings::update(context, account, |own| {
             own.fees = own.fees.saturating_add(units);
@@ -80,7 +80,10 @@ pub(super) fn count_fees(
     Ok(())
 }
 
-pub(super) fn join(context: &mut Context<'_, '_>, community: Option<AccountId>) -> Outcome {
+pub(super) fn set_merchant_community(
+    context: &mut Context<'_, '_>,
+    community: Option<AccountId>,
+) -> Outcome {
     let merchant = members::active_member(context, &context.sender, Role::Merchant)?.account;
     if let Some(Err(failure)) =
         community.map(|account| members::active_member(context, &account, Role::Community))
@@ -100,11 +103,11 @@ pub(super) fn join(context: &mut Context<'_, '_>, community: Option<AccountId>) 
     Ok(())
 }
 
-pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn claim_rewards(context: &mut Context<'_, '_>) -> Outcome {
     let account = context.sender;
-    let rewards = context.pot(REWARDS);
+    let rewards = context.pot(REWARDS_ACCOUNT);
     match Earnings::update(context, &account, |own| std::mem::take(&mut own.claimable)) {
         0 => Err(Error::NoReward.into()),
-        units => pay(context, &rewards, &account, point(context)?, units),
+        units => pay(context, &rewards, &account, point_asset_id(context)?, units),
     }
 }

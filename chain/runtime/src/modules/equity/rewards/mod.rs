@@ -15,7 +15,9 @@ use wmall_ledger::council;
 pub use self::action::Act;
 use self::action::Due;
 use self::error::Error;
-use self::execute::{begin_period, claim, close_period, count_fees, join};
+use self::execute::{
+    begin_period, claim_rewards, close_period, count_fee_towards_rewards, set_merchant_community,
+};
 pub(crate) use self::parameters::MAX_REBATE;
 use self::query::Query;
 pub use self::query::{Overview, is_unattested};
@@ -53,17 +55,17 @@ impl Module for Rewards {
                 Ok(())
             }
             Act::SetAttestors(attestors) => storage::set_attestors(context, &attestors),
-            Act::Join { community } => join(context, community),
-            Act::Register(all) => storage::register(context, &all),
-            Act::Report { period, nodes } => storage::report(context, period, nodes),
-            Act::Claim => claim(context),
+            Act::Join { community } => set_merchant_community(context, community),
+            Act::Register(all) => storage::register_payout_accounts(context, &all),
+            Act::Report { period, nodes } => storage::store_attestor_report(context, period, nodes),
+            Act::Claim => claim_rewards(context),
         }
     }
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
             Due::Day => {
-                if let Some(next_ms) = validators::pay_day(context)? {
+                if let Some(next_ms) = validators::pay_daily_rewards(context)? {
                     context.schedule_system(Time(next_ms), encode(&Due::Day));
                 }
             }
@@ -82,7 +84,7 @@ impl Module for Rewards {
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        match (caller, decoded(request)?) {
+        match (caller, decode_payload(request)?) {
             (EQUITY_MODULE, Request::Start) => {
                 begin_period(context, 1);
                 context.schedule_system(context.time.plus(DAY_MS), encode(&Due::Day));
@@ -91,7 +93,7 @@ impl Module for Rewards {
             (
                 EXCHANGE_MODULE | RESERVE_MODULE | SETTLEMENT_MODULE | MALL_MODULE | BILLS_MODULE,
                 Request::CountFees { merchant, units },
-            ) => count_fees(context, &merchant, units),
+            ) => count_fee_towards_rewards(context, &merchant, units),
             _ => Err(Fault::Forbidden.into()),
         }
     }

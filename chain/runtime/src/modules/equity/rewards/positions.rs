@@ -5,12 +5,12 @@ use super::{Act, EARNINGS, PERIODS};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::wmall::{REWARDS, VALIDATORS};
+use crate::wmall::{REWARDS_ACCOUNT, VALIDATORS_ACCOUNT};
 
 impl Positions for Rewards {
     const ACCOUNTS: &[ModuleAccount] = &[
-        ModuleAccount::booked(VALIDATORS, "the validator rewards"),
-        ModuleAccount::booked(REWARDS, "the rewards"),
+        ModuleAccount::for_recorded_payments(VALIDATORS_ACCOUNT, "the validator rewards"),
+        ModuleAccount::for_recorded_payments(REWARDS_ACCOUNT, "the rewards"),
     ];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
@@ -24,12 +24,12 @@ impl Positions for Rewards {
                 continue;
             };
             let units = earnings
-                .settled(state.get(&PERIODS, &Position(earnings.period.into()))?)
+                .with_period_reward(state.get(&PERIODS, &Position(earnings.period.into()))?)
                 .claimable;
 
-            let position =
-                OpenPosition::new(message!("Rewards"), point, units).closed_by(Act::Claim.body());
-            listing.add(account, pot(REWARDS_MODULE, REWARDS), position);
+            let position = OpenPosition::new(message!("Rewards"), point, units)
+                .with_closing_action(Act::Claim.body());
+            listing.add(account, pot(REWARDS_MODULE, REWARDS_ACCOUNT), position);
         }
         Ok(())
     }

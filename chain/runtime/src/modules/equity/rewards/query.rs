@@ -65,13 +65,13 @@ pub fn is_unattested(state: Reader<'_>) -> Result<bool, StateError> {
 fn overview(state: Reader<'_>) -> Result<Overview, StateError> {
     let open = state.get(&OPEN_PERIOD, &())?;
     let last = open.map_or(0, |open| open.number.saturating_sub(1));
-    let ended = page(
+    let ended = read_page(
         state,
         &PERIODS,
         last.saturating_sub(11).into()..=last.into(),
         12,
     )?;
-    let reports = page(state, &REPORTS, positions(last, 0), MAX_ATTESTORS)?;
+    let reports = read_page(state, &REPORTS, group_range_from(last, 0), MAX_ATTESTORS)?;
 
     Ok(Overview {
         budget: state.get(&BUDGET, &())?.unwrap_or_default(),
@@ -97,7 +97,8 @@ impl ModuleQuery for Query {
             Self::Earnings(account) => {
                 let stored = state.get(&EARNINGS, &account)?.unwrap_or_default();
                 Response::Earnings(
-                    stored.settled(state.get(&PERIODS, &Position(stored.period.into()))?),
+                    stored
+                        .with_period_reward(state.get(&PERIODS, &Position(stored.period.into()))?),
                 )
             }
             Self::Nodes { period } => Response::Nodes(

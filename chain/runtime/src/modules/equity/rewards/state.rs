@@ -2,7 +2,7 @@
 
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::wmall::{REWARDS, Request, treasury};
+use crate::wmall::{REWARDS_ACCOUNT, Request, treasury};
 
 /// The budgets per period.
 pub const BUDGET: Table<(), Budget> = Table::new(REWARDS_MODULE, "budget");
@@ -76,9 +76,9 @@ impl Earnings {
     ///
     /// `ended` is the period in which those fees were paid. It is `None` while that period is still
     /// open, and then nothing changes.
-    pub(super) fn settled(self, ended: Option<Period>) -> Self {
+    pub(super) fn with_period_reward(self, ended: Option<Period>) -> Self {
         let Some(period) = ended else { return self };
-        let reward = portion(period.trade_reward, self.fees, period.fees);
+        let reward = mul_div_floor(period.trade_reward, self.fees, period.fees);
         Self {
             claimable: self.claimable.saturating_add(reward),
             fees: 0,
@@ -94,7 +94,8 @@ impl Earnings {
         change: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let stored = context.get(&EARNINGS, account).unwrap_or_default();
-        let mut earnings = stored.settled(context.get(&PERIODS, &Position(stored.period.into())));
+        let mut earnings =
+            stored.with_period_reward(context.get(&PERIODS, &Position(stored.period.into())));
         let result = change(&mut earnings);
         context.put(&EARNINGS, account, &earnings);
         result
@@ -110,7 +111,7 @@ pub(super) fn draw_from_treasury(context: &mut Context<'_, '_>, units: u64) -> O
 
     let units = units.min(context.holding(&treasury(), asset).balance);
     Request::Draw {
-        to: pot(REWARDS_MODULE, REWARDS),
+        to: pot(REWARDS_MODULE, REWARDS_ACCOUNT),
         asset,
         units,
     }

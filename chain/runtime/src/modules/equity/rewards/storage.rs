@@ -14,7 +14,7 @@ pub const MAX_ATTESTORS: usize = 7;
 /// Maximum number of nodes in a report.
 pub const MAX_NODES: usize = 400;
 /// The number of periods for which the nodes' figures are kept.
-const KEPT_PERIODS: u32 = 12;
+const NODE_REWARD_RETENTION_PERIODS: u32 = 12;
 
 /// The accounts that report on the store.
 pub const ATTESTORS: Table<(), Attestors> = Table::new(REWARDS_MODULE, "attestors");
@@ -30,7 +30,7 @@ pub const NODE_REWARDS: Table<Position, Vec<NodeReward>> =
 
 /// The parameters that weight a node's stored bytes in its reward score: for pools that survive no
 /// loss, one loss, and two or more losses.
-const WEIGHTS: [ModuleParameter; 3] = [UNPROTECTED, SINGLE, DOUBLE];
+const REDUNDANCY_WEIGHTS: [ModuleParameter; 3] = [UNPROTECTED, SINGLE, DOUBLE];
 
 /// The accounts that report on the store.
 #[derive(
@@ -113,13 +113,13 @@ impl NodeFigures {
             .zip(weights);
         // The limit keeps the sum over all nodes within 64 bits.
         let bytes = classes
-            .map(|(bytes, bps)| portion(bytes, bps, BPS))
+            .map(|(bytes, bps)| mul_div_floor(bytes, bps, BPS))
             .fold(0, u64::saturating_add)
             .min(1 << 54);
 
         let challenges = u64::from(self.passed).saturating_add(self.failed.into());
-        portion(
-            portion(bytes, self.availability_bps.into(), BPS),
+        mul_div_floor(
+            mul_div_floor(bytes, self.availability_bps.into(), BPS),
             self.passed.into(),
             challenges,
         )
@@ -146,7 +146,10 @@ pub(super) fn set_attestors(context: &mut Context<'_, '_>, attestors: &Attestors
     Ok(())
 }
 
-pub(super) fn register(context: &mut Context<'_, '_>, all: &[Registration]) -> Outcome {
+pub(super) fn register_payout_accounts(
+    context: &mut Context<'_, '_>,
+    all: &[Registration],
+) -> Outcome {
     require(
         context,
         (1..=64).contains(&all.len()),
@@ -183,7 +186,7 @@ pub(super) fn register(context: &mut Context<'_, '_>, all: &[Registration]) -> O
 }
 
 /// Stores the sender's report on the period that ended last, in place of its earlier one.
-pub(super) fn report(
+pub(super) fn store_attestor_report(
     context: &mut Context<'_, '_>,
     period: u32,
     nodes: Vec<NodeFigures>,
@@ -212,14 +215,18 @@ pub(super) fn report(
         && nodes.is_sorted_by(|one, other| one.node < other.node)
         && nodes
             .iter()
-            .all(|node| is_text(&node.node, 64) && u64::from(node.availability_bps) <= BPS);
+            .all(|node| is_valid_text(&node.node, 64) && u64::from(node.availability_bps) <= BPS);
     require(
         context,
         is_valid,
         "a report has at most 400 nodes, in order of their names and each once",
     )?;
 
-    context.put(&REPORTS, &position(period, index as u128), &(sender, nodes));
+    context.put(
+        &REPORTS,
+        &position_in_group(period, index as u128),
+        &(sender, nodes),
+    );
     Ok(())
 }
 
@@ -232,7 +239,7 @@ pub(super) fn pay_period(
     let attestors = context.get(&ATTESTORS, &()).unwrap_or_default();
     let mut reports = BTreeMap::new();
     for (at, (attestor, nodes)) in
-        context.scan(&REPORTS, positions(period.number, 0), MAX_ATTESTORS)
+        context.scan(&REPORTS, group_range_from(period.number, 0), MAX_ATTESTORS)
     {
         context.delete(&REPORTS, &at);
         reports.extend(
@@ -248,7 +255,7 @@ pub(super) fn pay_period(
 
     // Group the reported figures by node and payout account, so that reports confirm each other
     // only if they lead to the same account.
-    let weights = WEIGHTS.map(|weight| context.parameter(&weight));
+    let weights = REDUNDANCY_WEIGHTS.map(|weight| context.parameter(&weight));
     let mut claims = BTreeMap::<_, Vec<_>>::new();
     for figures in reports.into_values().flatten() {
         let account = context
@@ -276,7 +283,7 @@ pub(super) fn pay_period(
         draw_from_treasury(context, if remaining_score > 0 { budget } else { 0 })?;
     let mut rest = period.storage_reward;
     for node in &mut nodes {
-        node.reward = portion(rest, score(node), remaining_score);
+        node.reward = mul_div_floor(rest, score(node), remaining_score);
         rest = rest.saturating_sub(node.reward);
         remaining_score = remaining_score.saturating_sub(score(node));
         if let Some(account) = node.account.filter(|_| node.reward > 0) {
@@ -291,7 +298,12 @@ pub(super) fn pay_period(
     }
     context.delete(
         &NODE_REWARDS,
-        &Position(period.number.saturating_sub(KEPT_PERIODS).into()),
+        &Position(
+            period
+                .number
+                .saturating_sub(NODE_REWARD_RETENTION_PERIODS)
+                .into(),
+        ),
     );
     Ok(())
 }

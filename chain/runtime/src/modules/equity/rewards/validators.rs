@@ -3,20 +3,20 @@
 use crate::equity::Allocation;
 use crate::gov::ATTENDANCE;
 use crate::modules::prelude::*;
-use crate::wmall::{LISTED, Request, VALIDATORS, listed_wmall};
+use crate::wmall::{LISTED, Request, VALIDATORS_ACCOUNT, listed_wmall};
 
 /// How much of the validators' WMALL allocation has been paid out so far.
-const PAID: Table<(), u64> = Table::new(REWARDS_MODULE, "validators-paid");
+const PAID_TO_VALIDATORS: Table<(), u64> = Table::new(REWARDS_MODULE, "validators-paid");
 
 /// Pays all that is due, and returns the time of the next payment unless this was the last. If no validator took part,
 /// the day's units go to the next day.
-pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
+pub(super) fn pay_daily_rewards(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
     let asset = listed_wmall(context)?;
     let listed_ms = context
         .get(&LISTED, &())
         .ok_or(crate::equity::Error::NotListed)?;
-    let mut paid = context.get(&PAID, &()).unwrap_or(0);
-    let pot = context.pot(VALIDATORS);
+    let mut paid = context.get(&PAID_TO_VALIDATORS, &()).unwrap_or(0);
+    let pot = context.pot(VALIDATORS_ACCOUNT);
     let due = Allocation::Validators.due(listed_ms, context.time.0);
 
     let attendance = context.get(&ATTENDANCE, &()).unwrap_or_default();
@@ -24,13 +24,13 @@ pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
         .iter()
         .fold(0, |sum: u64, (_, calls)| sum.saturating_add(*calls));
     for (account, attended) in attendance {
-        let units = portion(due.saturating_sub(paid), attended, calls);
+        let units = mul_div_floor(due.saturating_sub(paid), attended, calls);
         pay(context, &pot, &account, asset, units)?;
         paid = paid.saturating_add(units);
         calls = calls.saturating_sub(attended);
     }
 
-    context.put(&PAID, &(), &paid);
+    context.put(&PAID_TO_VALIDATORS, &(), &paid);
     Request::ClearAttendance.send(context, GOV_MODULE)?;
 
     let ms_into_day = context.time.0.saturating_sub(listed_ms) % DAY_MS;

@@ -183,7 +183,7 @@ impl Action for Act {
                         amount = amount(asset, units)
                     ),
                 };
-                with_arguments(sentence, arguments).reference(reference)
+                with_arguments(sentence, arguments).with_reference(reference)
             }
             Self::Stop { contract } => say!("[Stop|Stopped] contract {contract}", contract),
             Self::Return {

@@ -1,7 +1,7 @@
 //! Deploys and calls contracts.
 
 use std::sync::Arc;
-use wmall_ledger::Intake;
+use wmall_ledger::AcceptedPayments;
 use wmall_wasm::Function;
 
 use wmall_ledger::WORK_UNIT;
@@ -16,9 +16,9 @@ use crate::members;
 use crate::modules::prelude::*;
 use crate::payments::once_per_reference;
 
-const INIT: &str = "init";
-const MAX_NAME: usize = 64;
-const MAX_INPUT: usize = 16 << 10;
+const INIT_METHOD: &str = "init";
+const MAX_NAME_BYTES: usize = 64;
+const MAX_INPUT_BYTES: usize = 16 << 10;
 
 /// Returns the work limit of a deployment, which covers compiling the module and running `init`.
 pub(super) fn deployment_work(code: &[u8]) -> u64 {
@@ -29,8 +29,10 @@ pub(super) fn deployment_work(code: &[u8]) -> u64 {
 
 fn join_arguments(context: &mut Context<'_, '_>, arguments: &[String]) -> Outcome<String> {
     let input = arguments.join("\0");
-    let is_valid =
-        input.len() <= MAX_INPUT && arguments.iter().all(|text| is_text(text, MAX_INPUT));
+    let is_valid = input.len() <= MAX_INPUT_BYTES
+        && arguments
+            .iter()
+            .all(|text| is_valid_text(text, MAX_INPUT_BYTES));
     require(
         context,
         is_valid,
@@ -81,7 +83,7 @@ pub(super) fn deploy(
         let owner = members::active_sender(context)?.account;
         require(
             context,
-            is_text(&name, MAX_NAME),
+            is_valid_text(&name, MAX_NAME_BYTES),
             "a contract's name has 1 to 64 bytes, without control characters",
         )?;
         let input = join_arguments(context, arguments)?;
@@ -92,7 +94,7 @@ pub(super) fn deploy(
         let has_method = |name: &str| module.methods.iter().any(|method| method == name);
         require(
             context,
-            has_method(INIT) || input.is_empty(),
+            has_method(INIT_METHOD) || input.is_empty(),
             "the contract has no method `init`, so it takes no arguments",
         )?;
 
@@ -108,7 +110,7 @@ pub(super) fn deploy(
             methods: module
                 .methods
                 .iter()
-                .filter(|method| *method != INIT)
+                .filter(|method| *method != INIT_METHOD)
                 .cloned()
                 .collect(),
             load_work: module.load_work,
@@ -126,11 +128,11 @@ pub(super) fn deploy(
             // A contract can pay out a plain transfer only if it can see its balance.
             let sees_balance = module.imports.contains(&Function::Balance);
             let intake = if sees_balance {
-                Intake::Open
+                AcceptedPayments::Open
             } else {
-                Intake::Booked
+                AcceptedPayments::Booked
             };
-            context.mark_account(CONTRACTS_MODULE, &contract.id.to_string(), intake)?;
+            context.register_module_account(CONTRACTS_MODULE, &contract.id.to_string(), intake)?;
         }
 
         emit(
@@ -145,7 +147,7 @@ pub(super) fn deploy(
             context,
             &contract,
             &program,
-            has_method(INIT).then_some(INIT),
+            has_method(INIT_METHOD).then_some(INIT_METHOD),
             &input,
             None,
         )
@@ -233,13 +235,13 @@ fn take_payment(
     reference: &str,
 ) -> Outcome {
     let Funds { asset, units } = funds;
-    require(context, units > 0, AMOUNT_RULE)?;
-    let account = context.payee(CONTRACTS_MODULE, &contract.id.to_string());
+    require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
+    let account = context.payable_module_account(CONTRACTS_MODULE, &contract.id.to_string());
     transfer(context, account, asset, units)?;
 
     if context.is_active(Rule::ContractPayments) {
         let payer = context.sender;
-        payments::update(context, contract.id, payer, asset, |paid| {
+        payments::update_net_payment(context, contract.id, payer, asset, |paid| {
             paid.saturating_add(units)
         });
         emit(

@@ -12,15 +12,15 @@ use crate::modules::prelude::*;
 use crate::points::{self, Change, Customer, Entry};
 use crate::settlement::move_cover;
 
-const MAX_KEY: usize = 192;
-const MAX_VALUE: usize = 1024;
-const MAX_TOPIC: usize = 32;
+const MAX_KEY_BYTES: usize = 192;
+const MAX_VALUE_BYTES: usize = 1024;
+const MAX_TOPIC_BYTES: usize = 32;
 /// The work of reading a contract's key, which may need the disk. The ledger's usual charges come
 /// on top.
 const READ_WORK: u64 = 256;
 /// The extra work of writing a contract's key, which changes the state trie.
 const WRITE_WORK: u64 = 512;
-const ADDRESS_WORK: u64 = 64;
+const ADDRESS_PARSING_WORK: u64 = 64;
 
 /// The host side of one contract call.
 struct ContractHost<'a, 'b, 'c> {
@@ -54,8 +54,8 @@ fn parse_units(text: &str) -> Outcome<u64> {
 }
 
 impl ContractHost<'_, '_, '_> {
-    fn account(&self, address: &str) -> Outcome<AccountId> {
-        self.context.charge(ADDRESS_WORK);
+    fn parse_address(&self, address: &str) -> Outcome<AccountId> {
+        self.context.charge(ADDRESS_PARSING_WORK);
         address.parse().map_err(|_| {
             Error::Rejected {
                 reason: format!("{address:?} is not an address"),
@@ -70,10 +70,10 @@ impl ContractHost<'_, '_, '_> {
             .ok_or(Code::UnknownAsset.into())
     }
 
-    fn slot(&mut self, key: &str) -> Outcome<(Position, Option<Slot>)> {
+    fn load_slot(&mut self, key: &str) -> Outcome<(Position, Option<Slot>)> {
         require(
             self.context,
-            is_text(key, MAX_KEY),
+            is_valid_text(key, MAX_KEY_BYTES),
             "a contract's key has 1 to 192 bytes",
         )?;
 
@@ -103,20 +103,24 @@ impl ContractHost<'_, '_, '_> {
             (to, units.saturating_sub(from_caller)),
         ] {
             if units > 0 {
-                payments::update(self.context, self.contract.id, payer, asset, |paid| {
-                    paid.saturating_sub(units)
-                });
+                payments::update_net_payment(
+                    self.context,
+                    self.contract.id,
+                    payer,
+                    asset,
+                    |paid| paid.saturating_sub(units),
+                );
             }
         }
     }
 
-    fn read(&mut self, function: Function, fields: &[&str]) -> Outcome<String> {
+    fn run_read_only_function(&mut self, function: Function, fields: &[&str]) -> Outcome<String> {
         Ok(match (function, fields) {
             (Function::Input, [""]) => self.input.into(),
             (Function::Caller, [""]) => self.caller.address(),
             (Function::Owner, [""]) => self.contract.owner.address(),
             (Function::Address, [""]) => self.context.sender.address(),
-            (Function::Address, [text]) => self.account(text)?.address(),
+            (Function::Address, [text]) => self.parse_address(text)?.address(),
             (Function::Time, [""]) => self.context.time.0.to_string(),
             (Function::Funds, [symbol]) => {
                 let asset = self.asset(symbol)?;
@@ -129,12 +133,16 @@ impl ContractHost<'_, '_, '_> {
                 .holding(&self.context.sender, self.asset(symbol)?)
                 .balance
                 .to_string(),
-            (Function::Get, [key]) => self.slot(key)?.1.map(|slot| slot.value).unwrap_or_default(),
+            (Function::Get, [key]) => self
+                .load_slot(key)?
+                .1
+                .map(|slot| slot.value)
+                .unwrap_or_default(),
             _ => return Err(Error::Trapped.into()),
         })
     }
 
-    fn respond(&mut self, function: Function, fields: &[&str]) -> Outcome<String> {
+    fn run_host_function(&mut self, function: Function, fields: &[&str]) -> Outcome<String> {
         let contract = self.contract.id;
         match (function, fields) {
             (Function::Output, &[text]) => self.outcome = Ok(text.into()),
@@ -147,11 +155,11 @@ impl ContractHost<'_, '_, '_> {
             (Function::Set, &[key, value]) => {
                 require(
                     self.context,
-                    value.len() <= MAX_VALUE,
+                    value.len() <= MAX_VALUE_BYTES,
                     "a contract's value has at most 1,024 bytes",
                 )?;
 
-                let (at, _) = self.slot(key)?;
+                let (at, _) = self.load_slot(key)?;
                 self.context.charge(WRITE_WORK);
                 match value {
                     "" => self.context.delete(&SLOTS, &at),
@@ -166,19 +174,19 @@ impl ContractHost<'_, '_, '_> {
                 }
             }
             (Function::Pay, [to, symbol, units]) => {
-                let to = self.account(to)?;
+                let to = self.parse_address(to)?;
                 let asset = self.asset(symbol)?;
                 let units = parse_units(units)?;
                 transfer(self.context, to, asset, units)?;
                 self.count_payout(to, asset, units);
             }
             (Function::Award, [merchant, customer, units, reference]) => {
-                let merchant = self.account(merchant)?;
-                members::authorize(self.context, &merchant, Right::Till)
+                let merchant = self.parse_address(merchant)?;
+                members::authorize_merchant_or_staff(self.context, &merchant, Right::Till)
                     .map_err(|_| Error::NotTill)?;
 
                 let change = Change::Award {
-                    customer: Customer::Account(self.account(customer)?),
+                    customer: Customer::Account(self.parse_address(customer)?),
                     units: parse_units(units)?,
                 };
                 let entry = Entry {
@@ -190,7 +198,7 @@ impl ContractHost<'_, '_, '_> {
             (Function::Emit, &[topic, text]) => {
                 require(
                     self.context,
-                    is_text(topic, MAX_TOPIC),
+                    is_valid_text(topic, MAX_TOPIC_BYTES),
                     "an event's topic has 1 to 32 bytes",
                 )?;
                 emit(
@@ -204,7 +212,7 @@ impl ContractHost<'_, '_, '_> {
                     },
                 );
             }
-            _ => return self.read(function, fields),
+            _ => return self.run_read_only_function(function, fields),
         }
         Ok(String::new())
     }
@@ -219,7 +227,7 @@ impl Host for ContractHost<'_, '_, '_> {
     }
 
     fn call(&mut self, function: Function, fields: &[&str]) -> Result<String, Stop> {
-        self.respond(function, fields).map_err(|failure| {
+        self.run_host_function(function, fields).map_err(|failure| {
             self.outcome = Err(failure);
             Stop
         })

@@ -56,7 +56,7 @@ impl Module for Contracts {
                 limit,
                 reference,
             } => execute::call_once(context, &call, limit, &reference),
-            Act::Stop { contract } => payments::stop(context, contract),
+            Act::Stop { contract } => payments::stop_contract(context, contract),
             Act::Return {
                 contract,
                 to,

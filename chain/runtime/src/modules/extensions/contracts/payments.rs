@@ -3,7 +3,7 @@
 //! An owner can return to each payer only what that payer's calls have left in the contract, and
 //! the contract has not paid back or spent.
 
-use wmall_ledger::{Intake, TableKey};
+use wmall_ledger::{AcceptedPayments, TableKey};
 
 use super::action::Funds;
 use super::error::Error;
@@ -17,12 +17,12 @@ pub(super) const PAYMENTS: Table<Position, (AccountId, Funds)> =
     Table::new(CONTRACTS_MODULE, "payments");
 
 /// The sum of a contract's [`PAYMENTS`] in an asset.
-pub(super) const TOTALS: Table<(u32, AssetId), u128> =
+pub(super) const PAYMENT_TOTALS: Table<(u32, AssetId), u128> =
     Table::new(CONTRACTS_MODULE, "payment-totals");
 
 /// Returns a payer's share of a contract's balance. If the contract has spent some of the payments,
 /// all payers bear the shortfall pro rata.
-pub(super) fn returnable(paid: u64, balance: u64, total: u128) -> u64 {
+pub(super) fn refundable_amount(paid: u64, balance: u64, total: u128) -> u64 {
     let share = u128::from(paid)
         .saturating_mul(balance.into())
         .checked_div(total);
@@ -32,7 +32,7 @@ pub(super) fn returnable(paid: u64, balance: u64, total: u128) -> u64 {
 }
 
 /// Changes what an account has paid, and returns the earlier amount.
-pub(super) fn update(
+pub(super) fn update_net_payment(
     context: &mut Context<'_, '_>,
     contract: u32,
     payer: AccountId,
@@ -43,7 +43,7 @@ pub(super) fn update(
         return 0;
     }
 
-    let at = position(contract, u128::from_be_bytes((payer, asset).suffix()));
+    let at = position_in_group(contract, u128::from_be_bytes((payer, asset).suffix()));
     let before = context
         .get(&PAYMENTS, &at)
         .map_or(0, |(_, funds)| funds.units);
@@ -57,9 +57,11 @@ pub(super) fn update(
         units => context.put(&PAYMENTS, &at, &(payer, Funds { asset, units })),
     }
 
-    let total = context.get(&TOTALS, &(contract, asset)).unwrap_or(0);
+    let total = context
+        .get(&PAYMENT_TOTALS, &(contract, asset))
+        .unwrap_or(0);
     context.put(
-        &TOTALS,
+        &PAYMENT_TOTALS,
         &(contract, asset),
         &total
             .saturating_add(units.into())
@@ -68,13 +70,13 @@ pub(super) fn update(
     before
 }
 
-fn own_contract(context: &Context<'_, '_>, id: u32) -> Outcome<Contract> {
+fn load_contract_owned_by_sender(context: &Context<'_, '_>, id: u32) -> Outcome<Contract> {
     let contract = Contract::load(context, id)?;
     ensure(contract.owner == context.sender, Error::NotOwner).map(|()| contract)
 }
 
-pub(super) fn stop(context: &mut Context<'_, '_>, id: u32) -> Outcome {
-    let contract = own_contract(context, id)?;
+pub(super) fn stop_contract(context: &mut Context<'_, '_>, id: u32) -> Outcome {
+    let contract = load_contract_owned_by_sender(context, id)?;
     require(
         context,
         !contract.is_approved,
@@ -96,7 +98,7 @@ pub(super) fn refund_payer(
     to: AccountId,
     funds: Funds,
 ) -> Outcome {
-    let contract = own_contract(context, id)?;
+    let contract = load_contract_owned_by_sender(context, id)?;
     context.check_not_frozen(&contract.owner, funds.asset)?;
 
     let paid = pay_out(context, &contract, to, funds)?;
@@ -117,12 +119,14 @@ pub(super) fn pay_out(
     Funds { asset, units }: Funds,
 ) -> Outcome<u64> {
     ensure(!contract.is_enabled, Error::StillEnabled)?;
-    require(context, units > 0, AMOUNT_RULE)?;
+    require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
     context.check_account(&to)?;
 
     let from = context.pot(&contract.id.to_string());
     let balance = context.holding(&from, asset).balance;
-    let total = context.get(&TOTALS, &(contract.id, asset)).unwrap_or(0);
+    let total = context
+        .get(&PAYMENT_TOTALS, &(contract.id, asset))
+        .unwrap_or(0);
     pay(context, &from, &to, asset, units)?;
     move_cover(context, asset, from, Some(to), units)?;
 
@@ -133,10 +137,10 @@ pub(super) fn pay_out(
         .saturating_mul(units.into())
         .div_ceil(balance.max(1).into());
     let settled = u64::try_from(settled).unwrap_or(u64::MAX).max(units);
-    let paid = update(context, contract.id, to, asset, |paid| {
+    let paid = update_net_payment(context, contract.id, to, asset, |paid| {
         paid.saturating_sub(settled)
     });
-    Ok(returnable(paid, balance, total))
+    Ok(refundable_amount(paid, balance, total))
 }
 
 /// Registers the accounts of one batch of existing contracts, starting at id `from`, as module
@@ -151,7 +155,11 @@ pub(super) fn migrate(context: &mut Context<'_, '_>, from: u32) -> Outcome {
     }
 
     for (_, contract) in page {
-        context.mark_account(CONTRACTS_MODULE, &contract.id.to_string(), Intake::Open)?;
+        context.register_module_account(
+            CONTRACTS_MODULE,
+            &contract.id.to_string(),
+            AcceptedPayments::Open,
+        )?;
     }
     Ok(())
 }

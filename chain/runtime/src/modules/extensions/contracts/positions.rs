@@ -1,7 +1,7 @@
 //! The payments that a contract still has, and that its owner can return.
 
 use super::Contracts;
-use super::payments::{PAYMENTS, TOTALS, returnable};
+use super::payments::{PAYMENT_TOTALS, PAYMENTS, refundable_amount};
 use super::{Act, CONTRACTS, Funds, account_of};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
@@ -19,10 +19,12 @@ impl Positions for Contracts {
         for (_, contract) in contracts {
             let id = contract.id;
 
-            for (_, (to, Funds { asset, units })) in listing.scan(&PAYMENTS, positions(id, 0))? {
+            for (_, (to, Funds { asset, units })) in
+                listing.scan(&PAYMENTS, group_range_from(id, 0))?
+            {
                 let balance = balance(state, &account_of(id), asset)? as u64;
-                let total = state.get(&TOTALS, &(id, asset))?.unwrap_or(0);
-                let units = returnable(units, balance, total);
+                let total = state.get(&PAYMENT_TOTALS, &(id, asset))?.unwrap_or(0);
+                let units = refundable_amount(units, balance, total);
 
                 let action = match contract.is_enabled {
                     true => Act::Stop { contract: id },
@@ -40,7 +42,7 @@ impl Positions for Contracts {
                 listing.add(
                     owner,
                     account_of(id),
-                    OpenPosition::new(description, asset, units).closed_by(action.body()),
+                    OpenPosition::new(description, asset, units).with_closing_action(action.body()),
                 );
             }
         }

@@ -72,7 +72,7 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Read<Response> {
         Ok(match self {
-            Self::Contracts { from } => Response::Contracts(page(
+            Self::Contracts { from } => Response::Contracts(read_page(
                 state,
                 &CONTRACTS,
                 from.into()..=u32::MAX.into(),
@@ -93,11 +93,11 @@ impl ModuleQuery for Query {
                     return Ok(Response::Slots(Vec::new()));
                 }
 
-                let (first, last) = positions(contract, 0).into_inner();
+                let (first, last) = group_range_from(contract, 0).into_inner();
                 let first = after.map_or(first, |key| {
                     slot_position(contract, &key).0.saturating_add(1)
                 });
-                Response::Slots(page(state, &SLOTS, first..=last, PAGE)?)
+                Response::Slots(read_page(state, &SLOTS, first..=last, PAGE)?)
             }
             Self::Try {
                 call,

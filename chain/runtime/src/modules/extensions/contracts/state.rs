@@ -85,7 +85,7 @@ pub fn account_of(contract: u32) -> AccountId {
 /// Returns the position of a contract's key: the contract's id, and the last 12 bytes of the key's BLAKE3 hash.
 pub fn slot_position(contract: u32, key: &str) -> Position {
     let hash = blake3::hash(key.as_bytes());
-    position(
+    position_in_group(
         contract,
         u128::from_be_bytes(hash.as_bytes().last_chunk().copied().unwrap_or_default()),
     )

@@ -3,7 +3,7 @@
 use super::address::EvmAddress;
 use super::state::{Attestation, Mandate, Signatory, Token, VaultQuote};
 use crate::modules::prelude::*;
-use crate::wmall::in_wmall;
+use crate::wmall::wmall_amount_part;
 
 /// An action of the EVM module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -59,8 +59,8 @@ impl Action for Act {
                 number = mandate.number,
                 token = &token.address,
                 chain = token.evm_chain,
-                minimum = in_wmall(&mandate.minimum),
-                limit = in_wmall(&mandate.daily_limit),
+                minimum = wmall_amount_part(&mandate.minimum),
+                limit = wmall_amount_part(&mandate.daily_limit),
                 signers = Part::list(mandate.signers.iter().map(
                     |Signatory { account, address }| {
                         Part::Phrase(message!("{account} with {address}", account, address))
@@ -76,10 +76,10 @@ impl Action for Act {
                 ..
             } => say!(
                 "[Send|Sent] {amount} to {to} on the EVM chain",
-                amount = in_wmall(units),
+                amount = wmall_amount_part(units),
                 to
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::Attest(all) => {
                 say!(
                     "[Submit|Submitted] {count} attestations for the EVM bridge",
@@ -89,7 +89,7 @@ impl Action for Act {
             Self::Cover { units } => {
                 say!(
                     "[Give|Gave] {amount} to back the ERC-20 token",
-                    amount = in_wmall(units)
+                    amount = wmall_amount_part(units)
                 )
             }
             Self::Pause => say!("[Pause|Paused] the EVM bridge"),

@@ -68,14 +68,15 @@ impl std::str::FromStr for EvmAddress {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const FORM: &str = "an EVM address is 0x and 40 hexadecimal digits";
+        const FORMAT_ERROR: &str = "an EVM address is 0x and 40 hexadecimal digits";
         let digits = text
             .trim()
             .strip_prefix("0x")
             .or(text.trim().strip_prefix("0X"))
-            .ok_or(FORM)?;
+            .ok_or(FORMAT_ERROR)?;
         let lower = digits.to_ascii_lowercase();
-        let address = Self(Hexadecimal::deserialize(serde_json::json!(lower)).map_err(|_| FORM)?);
+        let address =
+            Self(Hexadecimal::deserialize(serde_json::json!(lower)).map_err(|_| FORMAT_ERROR)?);
 
         if digits != lower
             && digits != digits.to_ascii_uppercase()

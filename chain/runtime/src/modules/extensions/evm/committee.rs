@@ -33,7 +33,11 @@ fn is_handing_over(context: &Context<'_, '_>, bridge: &Bridge) -> bool {
         && bridge.mandates().all(has_signed)
 }
 
-pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mandate) -> Outcome {
+pub(super) fn appoint_committee(
+    context: &mut Context<'_, '_>,
+    token: Token,
+    mandate: Mandate,
+) -> Outcome {
     listed_wmall(context)?;
     let mut bridge = context
         .get(&BRIDGE, &())
@@ -62,7 +66,7 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
         bridge.token == token,
         "the bridge already has another token",
     )?;
-    let number = add(bridge.mandate.as_ref().map_or(0, |old| old.number), 1)?;
+    let number = add_checked(bridge.mandate.as_ref().map_or(0, |old| old.number), 1)?;
     require(
         context,
         mandate.number == number,
@@ -121,7 +125,7 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
     Ok(())
 }
 
-pub(super) fn pause(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
+pub(super) fn pause_bridge(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
     ensure(
         bridge
             .mandate
@@ -131,7 +135,7 @@ pub(super) fn pause(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outco
     )?;
 
     bridge.paused_by = Some(context.sender);
-    bridge.pauses = add(bridge.pauses, 1)?;
+    bridge.pauses = add_checked(bridge.pauses, 1)?;
     context.delete(&VOTES, &Matter::Resumption);
     Ok(())
 }
@@ -188,7 +192,7 @@ fn deciding_committee<'a>(
 }
 
 /// Stores the sender's vote in place of its earlier one, and returns whether a quorum agrees.
-fn vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Attestation) -> bool {
+fn record_vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Attestation) -> bool {
     let signer = context.sender;
     let Some(mandate) =
         deciding_committee(context, bridge, attestation).filter(|mandate| mandate.has(&signer))
@@ -215,7 +219,7 @@ fn vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Attestatio
     votes.len() >= quorum(mandate.signers.len())
 }
 
-pub(super) fn attest(
+pub(super) fn apply_attestations(
     context: &mut Context<'_, '_>,
     bridge: &mut Bridge,
     all: Vec<Attestation>,
@@ -239,7 +243,7 @@ pub(super) fn attest(
     )?;
 
     for attestation in all {
-        if !vote(context, bridge, &attestation) {
+        if !record_vote(context, bridge, &attestation) {
             continue;
         }
 
@@ -251,10 +255,10 @@ pub(super) fn attest(
         match attestation {
             Attestation::Approve { .. } | Attestation::Endorse { .. } => {}
             Attestation::Minted { transfer } => {
-                transfers::close(context, bridge, transfer, Progress::Minted)?
+                transfers::close_transfer(context, bridge, transfer, Progress::Minted)?
             }
             Attestation::Expired { transfer, .. } => {
-                transfers::close(context, bridge, transfer, Progress::Refunded)?
+                transfers::close_transfer(context, bridge, transfer, Progress::Refunded)?
             }
             Attestation::Burnt { number, to, units } => {
                 transfers::confirm_burn(

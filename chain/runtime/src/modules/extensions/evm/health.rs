@@ -1,6 +1,6 @@
 //! Finds the problems of the bridge and the vaults that the ledger can see.
 
-use super::state::{BRIDGE, OPEN_TRANSFERS, REPORTS, TRANSFERS, VAULTS, WAITING_BURNS};
+use super::state::{BRIDGE, HEALTH_REPORTS, OPEN_TRANSFERS, TRANSFERS, VAULTS, WAITING_BURNS};
 use crate::members::{MEMBERS, Status};
 use crate::modules::prelude::*;
 use crate::reserve::{DEADLINE, WITHDRAWALS};
@@ -8,7 +8,7 @@ use crate::reserve::{DEADLINE, WITHDRAWALS};
 /// The time between two reports of a signer or a vault's gateway. After three times as long, it counts as silent.
 pub const REPORT_EVERY_MS: u64 = 600_000;
 /// The time after which a transfer or a handover counts as stuck. Ethereum finalizes a block in about 15 minutes.
-const STUCK_MS: u64 = 3_600_000;
+const STUCK_AFTER_MS: u64 = 3_600_000;
 
 /// Describes each problem that needs an operator.
 ///
@@ -32,7 +32,9 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
                 .map(|signer| format!("signer {} has paused the bridge", signer.address())),
         );
 
-        let late = bridge.next.filter(|_| age(bridge.appointed_ms) > STUCK_MS);
+        let late = bridge
+            .next
+            .filter(|_| age(bridge.appointed_ms) > STUCK_AFTER_MS);
         found.extend(late.map(|next| {
             format!(
                 "committee {} has not taken office within an hour",
@@ -40,15 +42,15 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
             )
         }));
 
-        let waiting = page(state, &WAITING_BURNS, 0..=u64::MAX.into(), 1)?
+        let waiting = read_page(state, &WAITING_BURNS, 0..=u64::MAX.into(), 1)?
             .pop()
-            .filter(|at_ms| age(*at_ms) > DAY_MS + STUCK_MS);
+            .filter(|at_ms| age(*at_ms) > DAY_MS + STUCK_AFTER_MS);
         found.extend(waiting.map(|_| "a burn has waited for its release for over a day".into()));
 
-        for (id, _) in page(state, &OPEN_TRANSFERS, 0..=u64::MAX.into(), 1)? {
+        for (id, _) in read_page(state, &OPEN_TRANSFERS, 0..=u64::MAX.into(), 1)? {
             let stuck = state
                 .get(&TRANSFERS, &id)?
-                .filter(|transfer| age(transfer.sent_ms) > STUCK_MS);
+                .filter(|transfer| age(transfer.sent_ms) > STUCK_AFTER_MS);
             found.extend(stuck.map(|_| format!("transfer {id} has been open for over an hour")));
         }
 
@@ -61,22 +63,22 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
         );
     }
 
-    for vault in page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)? {
+    for vault in read_page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)? {
         let is_active = state
             .get(&MEMBERS, &vault.gateway)?
             .is_some_and(|member| member.status == Status::Active);
         // An inactive gateway's vault still takes deposits, so keep checking the gateway's health
         // for as long as it sends reports.
         let is_running = state
-            .get(&REPORTS, &vault.gateway)?
+            .get(&HEALTH_REPORTS, &vault.gateway)?
             .is_some_and(|(at_ms, _)| age(at_ms) <= 3 * REPORT_EVERY_MS);
         services.extend((is_active || is_running).then_some(("stablecoin gateway", vault.gateway)));
 
-        for oldest in page(state, &WITHDRAWALS, positions(vault.member, 0), 1)? {
+        for oldest in read_page(state, &WITHDRAWALS, group_range_from(vault.member, 0), 1)? {
             let is_stuck = age(oldest
                 .until_ms
                 .saturating_sub(state.value(&DEADLINE)?.saturating_mul(1000)))
-                > STUCK_MS;
+                > STUCK_AFTER_MS;
             found.extend(is_stuck.then(|| {
                 format!(
                     "a withdrawal has waited for {} for over an hour",
@@ -88,7 +90,7 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
 
     for (role, account) in services {
         match state
-            .get(&REPORTS, &account)?
+            .get(&HEALTH_REPORTS, &account)?
             .filter(|(at_ms, _)| age(*at_ms) <= 3 * REPORT_EVERY_MS)
         {
             Some((_, true)) => {}

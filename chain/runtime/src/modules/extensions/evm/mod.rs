@@ -22,7 +22,7 @@ pub use self::state::{
     Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Outbound,
     Progress, Signatory, TRANSFERS, Token, VAULTS, Vault, VaultQuote, Vote, quorum,
 };
-use self::state::{LOCKED, OPEN_TRANSFERS, REPORTS};
+use self::state::{HEALTH_REPORTS, LOCKED_ACCOUNT, OPEN_TRANSFERS};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
 use crate::payments::once_per_reference;
@@ -64,17 +64,17 @@ fn open_vault(
     Ok(())
 }
 
-fn report(context: &mut Context<'_, '_>, is_healthy: bool) -> Outcome {
+fn record_health_report(context: &mut Context<'_, '_>, is_healthy: bool) -> Outcome {
     let sender = context.sender;
     let is_signer = context
         .get(&BRIDGE, &())
         .is_some_and(|bridge| bridge.mandates().any(|mandate| mandate.has(&sender)));
-    let vault = members::member(context, &sender)
+    let vault = members::require_member(context, &sender)
         .ok()
         .and_then(|member| context.get(&VAULTS, &Position(member.id.into())));
     ensure(is_signer || vault.is_some(), Error::NotSigner)?;
 
-    context.put(&REPORTS, &sender, &(context.time.0, is_healthy));
+    context.put(&HEALTH_REPORTS, &sender, &(context.time.0, is_healthy));
     Ok(())
 }
 
@@ -101,8 +101,10 @@ impl Module for Evm {
         )?;
 
         match act {
-            Act::Appoint { token, mandate } => committee::appoint(context, token, mandate),
-            Act::Halt { is_halted } => transfers::update(context, |_, bridge| {
+            Act::Appoint { token, mandate } => {
+                committee::appoint_committee(context, token, mandate)
+            }
+            Act::Halt { is_halted } => transfers::update_bridge(context, |_, bridge| {
                 bridge.is_halted = is_halted;
                 Ok(())
             }),
@@ -114,14 +116,14 @@ impl Module for Evm {
             } => once_per_reference(context, reference, &act.body(), |context| {
                 transfers::send(context, to, units, timeout_s)
             }),
-            Act::Attest(all) => transfers::update(context, |context, bridge| {
-                committee::attest(context, bridge, all)
+            Act::Attest(all) => transfers::update_bridge(context, |context, bridge| {
+                committee::apply_attestations(context, bridge, all)
             }),
-            Act::Cover { units } => transfers::update(context, |context, bridge| {
-                transfers::cover(context, bridge, units)
+            Act::Cover { units } => transfers::update_bridge(context, |context, bridge| {
+                transfers::donate_backing(context, bridge, units)
             }),
-            Act::Pause => transfers::update(context, committee::pause),
-            Act::Report { is_healthy } => report(context, is_healthy),
+            Act::Pause => transfers::update_bridge(context, committee::pause_bridge),
+            Act::Report { is_healthy } => record_health_report(context, is_healthy),
             Act::OpenVault {
                 evm_chain,
                 address,
@@ -131,7 +133,7 @@ impl Module for Evm {
     }
 
     fn run_due((): (), context: &mut Context<'_, '_>) -> Outcome {
-        transfers::update(context, |_, _| Ok(()))
+        transfers::update_bridge(context, |_, _| Ok(()))
     }
 
     /// Halts an inherited bridge. A successor chain can lack its predecessor's last transfers, so
@@ -161,14 +163,14 @@ impl Module for Evm {
             return Ok(None);
         };
 
-        let open = all(state, &OPEN_TRANSFERS)?
+        let open = read_all_values(state, &OPEN_TRANSFERS)?
             .into_iter()
             .map(|(id, _)| state.get(&TRANSFERS, &id))
             .collect::<Read<Vec<_>>>()?;
         let holds = sum(open.iter().flatten().map(|transfer| transfer.units))
             == bridge.pending.into()
             && bridge.released <= bridge.minted
-            && balance(state, &pot(EVM_MODULE, LOCKED), wmall)? >= bridge.locked().into();
+            && balance(state, &pot(EVM_MODULE, LOCKED_ACCOUNT), wmall)? >= bridge.locked().into();
         Ok((!holds).then(|| "the transfers do not add up, or are not covered".into()))
     }
 }

@@ -2,13 +2,16 @@
 
 use super::Evm;
 use super::TRANSFERS;
-use super::state::{LOCKED, OPEN_TRANSFERS};
+use super::state::{LOCKED_ACCOUNT, OPEN_TRANSFERS};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::wmall::WMALL;
 
 impl Positions for Evm {
-    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(LOCKED, "the EVM bridge")];
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::for_recorded_payments(
+        LOCKED_ACCOUNT,
+        "the EVM bridge",
+    )];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
@@ -21,9 +24,9 @@ impl Positions for Evm {
 
             let description = message!("Transfer to {to} on the EVM chain", to = &transfer.to);
             let position = OpenPosition::new(description, wmall, transfer.units)
-                .outgoing()
-                .due(transfer.deadline_s.saturating_mul(1000));
-            listing.add(sender, pot(EVM_MODULE, LOCKED), position);
+                .mark_as_outgoing()
+                .with_due_time(transfer.deadline_s.saturating_mul(1000));
+            listing.add(sender, pot(EVM_MODULE, LOCKED_ACCOUNT), position);
         }
         Ok(())
     }

@@ -66,7 +66,7 @@ impl ModuleQuery for Query {
         Ok(match self {
             Self::Overview { at_ms } => Response::Overview(Box::new(Overview {
                 bridge: state.get(&BRIDGE, &())?,
-                vaults: page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)?,
+                vaults: read_page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)?,
                 problems: problems(state, at_ms)?,
             })),
             Self::Open { from } => {
@@ -75,7 +75,7 @@ impl ModuleQuery for Query {
                     .get(&wmall_ledger::SUSPENDED, &())?
                     .unwrap_or_default();
 
-                for (id, sender) in page(
+                for (id, sender) in read_page(
                     state,
                     &OPEN_TRANSFERS,
                     from.into()..=u64::MAX.into(),

@@ -6,7 +6,7 @@ use crate::modules::prelude::*;
 /// Maximum number of attestations in one action, and of burns that can be attested ahead of an unconfirmed one.
 pub const MAX_ATTESTATIONS: usize = 32;
 /// The module account that holds the WMALL backing the token.
-pub(super) const LOCKED: &str = "locked";
+pub(super) const LOCKED_ACCOUNT: &str = "locked";
 
 /// The bridge, once the council has appointed a committee.
 pub const BRIDGE: Table<(), Bridge> = Table::new(EVM_MODULE, "bridge");
@@ -23,7 +23,7 @@ pub(super) const OPEN_TRANSFERS: Table<Position, (TransactionId, AccountId)> =
 pub(super) const WAITING_BURNS: Table<Position, u64> = Table::new(EVM_MODULE, "waiting");
 pub(super) const VOTES: Table<Matter, Vec<Vote>> = Table::new(EVM_MODULE, "votes");
 /// The time of each signer's and vault gateway's last report, and whether it was healthy.
-pub(super) const REPORTS: Table<AccountId, (u64, bool)> = Table::new(EVM_MODULE, "reports");
+pub(super) const HEALTH_REPORTS: Table<AccountId, (u64, bool)> = Table::new(EVM_MODULE, "reports");
 
 /// Returns the quorum of a committee of this size: more than two thirds.
 pub fn quorum(signers: usize) -> usize {

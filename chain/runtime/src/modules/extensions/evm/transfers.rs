@@ -3,18 +3,18 @@
 use super::address::EvmAddress;
 use super::error::Error;
 use super::state::{
-    BRIDGE, BURNS, Bridge, Burn, LOCKED, Matter, OPEN_TRANSFERS, Outbound, Progress, TRANSFERS,
-    VOTES, WAITING_BURNS,
+    BRIDGE, BURNS, Bridge, Burn, LOCKED_ACCOUNT, Matter, OPEN_TRANSFERS, Outbound, Progress,
+    TRANSFERS, VOTES, WAITING_BURNS,
 };
 use crate::members;
 use crate::modules::prelude::*;
-use crate::wmall::{in_wmall, listed_wmall};
+use crate::wmall::{listed_wmall, wmall_amount_part};
 
 /// Maximum number of burns that one step releases.
-const MAX_RELEASES: usize = 64;
+const MAX_BURNS_RELEASED_PER_STEP: usize = 64;
 
 /// Loads the bridge, and resets its daily totals if a new UTC day has begun.
-fn load(context: &Context<'_, '_>) -> Outcome<Bridge> {
+fn load_bridge(context: &Context<'_, '_>) -> Outcome<Bridge> {
     let bridge = context.get(&BRIDGE, &()).ok_or(Error::NoBridge)?;
     let day = context.time.0 / DAY_MS;
     Ok(if bridge.day == day {
@@ -30,11 +30,11 @@ fn load(context: &Context<'_, '_>) -> Outcome<Bridge> {
 }
 
 /// Changes the bridge, and then releases the burns that can be paid.
-pub(super) fn update(
+pub(super) fn update_bridge(
     context: &mut Context<'_, '_>,
     change: impl FnOnce(&mut Context<'_, '_>, &mut Bridge) -> Outcome,
 ) -> Outcome {
-    let mut bridge = load(context)?;
+    let mut bridge = load_bridge(context)?;
     change(context, &mut bridge)?;
     release_burns(context, &mut bridge)?;
     context.put(&BRIDGE, &(), &bridge);
@@ -47,14 +47,14 @@ pub(super) fn send(
     units: u64,
     timeout_s: u32,
 ) -> Outcome {
-    let mut bridge = load(context)?;
+    let mut bridge = load_bridge(context)?;
     ensure(bridge.mandate.is_some(), Error::NoBridge)?;
     let mandate = bridge.open_mandate().ok_or(Error::Paused)?;
     let left = mandate.daily_limit.saturating_sub(bridge.sent_today);
     if !(mandate.minimum..=left).contains(&units) {
         return Err(Error::OutsideLimits {
-            minimum: in_wmall(&mandate.minimum),
-            left: in_wmall(&left),
+            minimum: wmall_amount_part(&mandate.minimum),
+            left: wmall_amount_part(&left),
         }
         .into());
     }
@@ -72,7 +72,7 @@ pub(super) fn send(
     )?;
 
     let sender = context.sender;
-    let locked = context.pot(LOCKED);
+    let locked = context.pot(LOCKED_ACCOUNT);
     pay(context, &sender, &locked, listed_wmall(context)?, units)?;
 
     let transfer = Outbound {
@@ -81,7 +81,7 @@ pub(super) fn send(
         to,
         units,
         sent_ms: context.time.0,
-        deadline_s: add(context.time.0 / 1000, timeout_s.into())?,
+        deadline_s: add_checked(context.time.0 / 1000, timeout_s.into())?,
         progress: Progress::Open,
     };
     context.put(&TRANSFERS, &transfer.id, &transfer);
@@ -91,14 +91,14 @@ pub(super) fn send(
         &(transfer.id, sender),
     );
 
-    bridge.transfers = add(bridge.transfers, 1)?;
-    bridge.pending = add(bridge.pending, units)?;
-    bridge.sent_today = add(bridge.sent_today, units)?;
+    bridge.transfers = add_checked(bridge.transfers, 1)?;
+    bridge.pending = add_checked(bridge.pending, units)?;
+    bridge.sent_today = add_checked(bridge.sent_today, units)?;
     context.put(&BRIDGE, &(), &bridge);
     Ok(())
 }
 
-pub(super) fn close(
+pub(super) fn close_transfer(
     context: &mut Context<'_, '_>,
     bridge: &mut Bridge,
     id: TransactionId,
@@ -120,7 +120,7 @@ pub(super) fn close(
     );
     bridge.pending = bridge.pending.saturating_sub(transfer.units);
     if progress == Progress::Minted {
-        bridge.minted = add(bridge.minted, transfer.units)?;
+        bridge.minted = add_checked(bridge.minted, transfer.units)?;
         return Ok(());
     }
 
@@ -129,7 +129,7 @@ pub(super) fn close(
     if transfer.sent_ms / DAY_MS == bridge.day {
         bridge.sent_today = bridge.sent_today.saturating_sub(transfer.units);
     }
-    let locked = context.pot(LOCKED);
+    let locked = context.pot(LOCKED_ACCOUNT);
     pay(
         context,
         &locked,
@@ -139,13 +139,17 @@ pub(super) fn close(
     )
 }
 
-pub(super) fn cover(context: &mut Context<'_, '_>, bridge: &mut Bridge, units: u64) -> Outcome {
+pub(super) fn donate_backing(
+    context: &mut Context<'_, '_>,
+    bridge: &mut Bridge,
+    units: u64,
+) -> Outcome {
     ensure(bridge.mandate.is_some(), Error::NoBridge)?;
-    require(context, units > 0, AMOUNT_RULE)?;
+    require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
 
-    bridge.minted = add(bridge.minted, units)?;
+    bridge.minted = add_checked(bridge.minted, units)?;
     let sender = context.sender;
-    let locked = context.pot(LOCKED);
+    let locked = context.pot(LOCKED_ACCOUNT);
     pay(context, &sender, &locked, listed_wmall(context)?, units)
 }
 
@@ -176,8 +180,12 @@ fn release_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome 
         return Ok(());
     };
 
-    let waiting = context.scan(&WAITING_BURNS, 0..=u64::MAX.into(), MAX_RELEASES);
-    let mut retry_at_ms = (waiting.len() == MAX_RELEASES).then_some(context.time.0);
+    let waiting = context.scan(
+        &WAITING_BURNS,
+        0..=u64::MAX.into(),
+        MAX_BURNS_RELEASED_PER_STEP,
+    );
+    let mut retry_at_ms = (waiting.len() == MAX_BURNS_RELEASED_PER_STEP).then_some(context.time.0);
     for (at, _) in waiting {
         let number = at.0 as u64;
         let mut burn = context.get(&BURNS, &number).ok_or(Code::Malformed)?;
@@ -185,7 +193,7 @@ fn release_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome 
             .saturating_sub(bridge.released_today)
             .min(bridge.minted.saturating_sub(bridge.released));
         if let units @ 1.. = burn.units.saturating_sub(burn.released).min(room) {
-            let locked = context.pot(LOCKED);
+            let locked = context.pot(LOCKED_ACCOUNT);
             pay(context, &locked, &burn.to, listed_wmall(context)?, units)?;
             members::refill_allowance(context, burn.to)?;
             for total in [
@@ -193,13 +201,13 @@ fn release_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome 
                 &mut bridge.released,
                 &mut bridge.released_today,
             ] {
-                *total = add(*total, units)?;
+                *total = add_checked(*total, units)?;
             }
             context.put(&BURNS, &number, &burn);
         }
 
         if burn.released < burn.units {
-            retry_at_ms = Some(add(bridge.day, 1)?.saturating_mul(DAY_MS));
+            retry_at_ms = Some(add_checked(bridge.day, 1)?.saturating_mul(DAY_MS));
             break;
         }
         context.delete(&WAITING_BURNS, &at);

@@ -3,7 +3,7 @@
 use super::state::{Bill, Payment};
 use crate::mall::Conversion;
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 /// An action of the bills module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -28,7 +28,7 @@ impl Act {
 
     /// Decodes a body if it is an action of this module.
     pub fn of(body: &Body) -> Option<Self> {
-        act_in(BILLS_MODULE, body)
+        decode_module_action(BILLS_MODULE, body)
     }
 }
 
@@ -58,7 +58,7 @@ impl Action for Act {
         let amount = if *in_points {
             points_of(merchant, units)
         } else {
-            in_point(units)
+            point_amount_part(units)
         };
         let points = Part::list(
             convert
@@ -75,7 +75,7 @@ impl Action for Act {
                 points
             ),
         }
-        .reference(reference)
+        .with_reference(reference)
     }
 
     fn named(self) -> Vec<AccountId> {

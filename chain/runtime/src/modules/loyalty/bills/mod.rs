@@ -10,10 +10,10 @@ pub use self::action::{Act, Event};
 use self::error::Error;
 pub use self::refund::Refund;
 pub(crate) use self::refund::refund;
-pub(crate) use self::state::REFUNDED;
+pub(crate) use self::state::REFUNDED_AMOUNTS;
 pub use self::state::{Bill, PAYMENTS, Payment};
 use crate::modules::prelude::*;
-use crate::payments::{MAX_REFERENCE, REFERENCE_RULE};
+use crate::payments::{INVALID_REFERENCE_MESSAGE, MAX_REFERENCE};
 use crate::{mall, members, point, points};
 
 pub(crate) struct Bills;
@@ -25,7 +25,7 @@ impl Module for Bills {
     const ERRORS: &'static [ResultCode] = Error::ALL;
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = Event;
     type Query = query::Query;
     type Positions = NoPositions;
@@ -53,10 +53,10 @@ impl Module for Bills {
         ensure(context.time.0 <= until_ms, Error::BillExpired)?;
         require(
             context,
-            is_text(&bill.reference, MAX_REFERENCE),
-            REFERENCE_RULE,
+            is_valid_text(&bill.reference, MAX_REFERENCE),
+            INVALID_REFERENCE_MESSAGE,
         )?;
-        require(context, units > 0, AMOUNT_RULE)?;
+        require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
         require(
             context,
             payer != merchant,
@@ -77,8 +77,14 @@ impl Module for Bills {
             points::redeem_for_bill(context, &merchant, units)?;
         } else {
             members::active_member(context, &merchant, members::Role::Merchant)?;
-            mall::sell_all(context, convert)?;
-            pay(context, &payer, &merchant, point::point(context)?, units)?;
+            mall::sell_points(context, convert)?;
+            pay(
+                context,
+                &payer,
+                &merchant,
+                point::point_asset_id(context)?,
+                units,
+            )?;
         }
 
         let payment = Payment {

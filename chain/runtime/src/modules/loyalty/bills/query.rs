@@ -1,6 +1,6 @@
 //! Queries of the bills module.
 
-use super::state::{Bill, PAYMENTS, Payment, REFUNDED};
+use super::state::{Bill, PAYMENTS, Payment, REFUNDED_AMOUNTS};
 use crate::modules::prelude::*;
 
 #[derive(Deserialize, JsonSchema)]
@@ -37,9 +37,9 @@ impl ModuleQuery for Query {
 
         Ok(match self {
             Self::Payment { .. } => Response::Payment(payment),
-            Self::Refunded { .. } => {
-                Response::Refunded(payment.and(Some(state.get(&REFUNDED, bill)?.unwrap_or(0))))
-            }
+            Self::Refunded { .. } => Response::Refunded(
+                payment.and(Some(state.get(&REFUNDED_AMOUNTS, bill)?.unwrap_or(0))),
+            ),
         })
     }
 }

@@ -3,11 +3,11 @@
 //! Both are actions of the mall. Programs rely on `pay` being the only action of the bills module.
 
 use super::error::Error;
-use super::state::{Bill, PAYMENTS, REFUNDED};
+use super::state::{Bill, PAYMENTS, REFUNDED_AMOUNTS};
 use crate::mall::Units;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::point::{in_point, point};
+use crate::point::{point_amount_part, point_asset_id};
 use crate::{points, settlement};
 
 /// A merchant's refund of an order or a bill. If it has neither lines nor an amount, the whole
@@ -49,7 +49,7 @@ impl Refund {
     /// Pays a refund in POINT from the sender's own account, after the merchant has received the payment.
     pub(crate) fn pay(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
         let sender = context.sender;
-        pay(context, &sender, to, point(context)?, units)
+        pay(context, &sender, to, point_asset_id(context)?, units)
     }
 
     pub(crate) fn describe(&self, what: Message, amount: impl FnOnce(&u64) -> Part) -> Description {
@@ -62,16 +62,16 @@ impl Refund {
             None if self.lines.is_empty() => message!("the rest").into(),
             None => Part::list(lines),
         };
-        say!("[Refund|Refunded] {part} of {what}", part, what).reference(&self.reference)
+        say!("[Refund|Refunded] {part} of {what}", part, what).with_reference(&self.reference)
     }
 }
 
 impl Bill {
-    pub(crate) fn show(&self, units: &u64) -> Part {
+    pub(crate) fn format_amount(&self, units: &u64) -> Part {
         if self.in_points {
             points_of(&self.merchant, units)
         } else {
-            in_point(units)
+            point_amount_part(units)
         }
     }
 }
@@ -84,7 +84,7 @@ pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund
     } else {
         Right::Finance
     };
-    let merchant = members::authorize(context, &bill.merchant, right)?;
+    let merchant = members::authorize_merchant_or_staff(context, &bill.merchant, right)?;
     let payment = context.get(&PAYMENTS, bill).ok_or(Error::BillUnpaid)?;
     let payer = payment.payer;
     ensure(payer != context.sender, members::Error::NoRight)?;
@@ -94,7 +94,7 @@ pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund
         "a bill has no lines; give an amount",
     )?;
 
-    let before = context.get(&REFUNDED, bill).unwrap_or(0);
+    let before = context.get(&REFUNDED_AMOUNTS, bill).unwrap_or(0);
     if before == 0 {
         // A till can also refund a payment, by awarding points under the reference below. Check
         // that the reference is unused and then use it up, so that the bill is not refunded both
@@ -109,13 +109,13 @@ pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund
     }
 
     let left = bill.units.saturating_sub(before);
-    let units = refund.amount(left, left, |left| bill.show(left))?;
-    context.put(&REFUNDED, bill, &add(before, units)?);
+    let units = refund.amount(left, left, |left| bill.format_amount(left))?;
+    context.put(&REFUNDED_AMOUNTS, bill, &add_checked(before, units)?);
 
     if !bill.in_points {
         return Refund::pay(context, &payer, units);
     }
-    settlement::check_standing(context, &merchant)?;
+    settlement::check_good_standing(context, &merchant)?;
     members::charge_daily_limit(context, &bill.merchant, units)?;
     points::award_purchase(context, &bill.merchant, &payer, units)
 }

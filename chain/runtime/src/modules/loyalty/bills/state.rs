@@ -7,7 +7,7 @@ pub const PAYMENTS: Table<Bill, Payment> = Table::new(BILLS_MODULE, "payments");
 
 /// The units refunded of each bill. Needs protocol 5. The table belongs to the mall module, which
 /// runs all refunds.
-pub(crate) const REFUNDED: Table<Bill, u64> = Table::new(MALL_MODULE, "bill-refunds");
+pub(crate) const REFUNDED_AMOUNTS: Table<Bill, u64> = Table::new(MALL_MODULE, "bill-refunds");
 
 /// A till's request for payment. The amount is part of the bill's identity, so paying less neither
 /// settles nor blocks the bill.

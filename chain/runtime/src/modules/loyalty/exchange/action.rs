@@ -1,8 +1,8 @@
 //! Actions of the exchange module, and their descriptions.
 
-use super::rate::{FeeMode, Posted, as_price};
+use super::rate::{FeeMode, Posted, price_part};
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 /// The module's name, which is the topic of its events.
 pub(super) const NAME: &str = "exchange";
@@ -104,12 +104,15 @@ impl Action for Act {
     fn describe(&self, done: Option<&Receipt>) -> Description {
         let (point_traded, points_bought) = match done.and_then(|receipt| Event::of(receipt).last())
         {
-            Some(Event::Sold { point, .. }) => (Some(in_point(&point)), None),
+            Some(Event::Sold { point, .. }) => (Some(point_amount_part(&point)), None),
             Some(Event::Bought {
                 asset,
                 units,
                 point,
-            }) => (Some(in_point(&point)), Some(amount(&asset, &units))),
+            }) => (
+                Some(point_amount_part(&point)),
+                Some(amount(&asset, &units)),
+            ),
             _ => (None, None),
         };
         let at_least = |limit: Part| message!("at least {limit}", limit).into();
@@ -119,14 +122,14 @@ impl Action for Act {
                 merchant, price, ..
             } => say!(
                 "[Post|Posted] a rate of {price} per point of {merchant}",
-                price = as_price(price),
+                price = price_part(price),
                 merchant
             ),
             Self::SetMode { merchant, mode } => {
                 say!(
                     "Set the fee mode of {merchant} to {mode}",
                     merchant,
-                    mode = Part::term(mode)
+                    mode = Part::from_variant_name(mode)
                 )
             }
             Self::Sell {
@@ -135,13 +138,13 @@ impl Action for Act {
                 limit,
                 reference,
             } => {
-                let price = point_traded.unwrap_or(at_least(in_point(limit)));
+                let price = point_traded.unwrap_or(at_least(point_amount_part(limit)));
                 say!(
                     "[Sell|Sold] {amount} for {price}",
                     amount = points_of(merchant, units),
                     price
                 )
-                .reference(reference)
+                .with_reference(reference)
             }
             Self::Buy {
                 merchant,
@@ -149,14 +152,15 @@ impl Action for Act {
                 limit,
                 reference,
             } => {
-                let price = point_traded
-                    .unwrap_or(message!("at most {limit}", limit = in_point(limit)).into());
+                let price = point_traded.unwrap_or(
+                    message!("at most {limit}", limit = point_amount_part(limit)).into(),
+                );
                 say!(
                     "[Buy|Bought] {amount} for {price}",
                     amount = points_of(merchant, units),
                     price
                 )
-                .reference(reference)
+                .with_reference(reference)
             }
             Self::Convert {
                 from,
@@ -171,7 +175,7 @@ impl Action for Act {
                     amount = points_of(from, units),
                     result
                 )
-                .reference(reference)
+                .with_reference(reference)
             }
         }
     }

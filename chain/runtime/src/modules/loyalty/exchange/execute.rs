@@ -5,14 +5,14 @@ use super::error::Error;
 use super::market::Market;
 use super::parameters::CUT_NOTICE;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
-use super::rate::{CUTS, RateCut};
 use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
-use crate::growth::count_fee;
+use super::rate::{RATE_CUTS, RateCut};
+use crate::growth::reward_fee_payment;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 use crate::points;
-use crate::settlement::{self, LineKind, Posting, check_standing};
+use crate::settlement::{self, DepositPosting, LineKind, check_good_standing};
 use crate::wmall::pay_income;
 
 /// The POINT that a sale of points gives.
@@ -25,17 +25,17 @@ pub(crate) struct Proceeds {
 }
 
 impl Proceeds {
-    /// Like [`within_limit`], fails with a slippage error unless `holds`. If the proceeds were only
+    /// Like [`ensure_within_limit`], fails with a slippage error unless `holds`. If the proceeds were only
     /// a refund of the purchase price, the error says so.
-    pub(crate) fn within_limit(self, context: &mut Context<'_, '_>, holds: bool) -> Outcome {
+    pub(crate) fn check_slippage(self, context: &mut Context<'_, '_>, holds: bool) -> Outcome {
         if self.is_refund && !holds {
             let reason = format!(
                 "the merchant's deposit can only return the purchase price, {}; allow more slippage to accept it",
-                in_point(&self.point)
+                point_amount_part(&self.point)
             );
             return Err(context.reject(Error::Slippage.into(), reason));
         }
-        within_limit(holds)
+        ensure_within_limit(holds)
     }
 }
 
@@ -45,21 +45,21 @@ impl Market {
     /// Set `needs_standing` for a trade that adds exposure to the merchant: the merchant must then
     /// be in good standing. A merchant that is not in good standing cannot post rates, so its last
     /// rate stays usable after it expires.
-    pub(crate) fn open(
+    pub(crate) fn load_for_trade(
         context: &Context<'_, '_>,
         merchant: &AccountId,
         needs_standing: bool,
     ) -> Outcome<Self> {
-        let program = points::program(context, merchant)?;
+        let program = points::load_program(context, merchant)?;
         let now_ms = context.time.0;
         let rate = context.get(&RATES, merchant).ok_or(Error::NoRate)?;
         if context.is_active(Rule::Suspensions) {
-            members::member(context, merchant)?.check_not_frozen(context)?;
+            members::require_member(context, merchant)?.check_not_frozen(context)?;
         }
 
         let is_stale = rate.at(now_ms).until_ms <= now_ms;
         if needs_standing || is_stale {
-            match check_standing(context, &members::member(context, merchant)?) {
+            match check_good_standing(context, &members::require_member(context, merchant)?) {
                 Err(failure) if needs_standing => return Err(failure),
                 Ok(()) if is_stale => return Err(Error::StaleRate.into()),
                 _ => {}
@@ -75,16 +75,16 @@ impl Market {
         ))
     }
 
-    fn post(
+    fn post_to_settlement(
         &self,
         context: &mut Context<'_, '_>,
         kind: LineKind,
         units: u64,
         points: u64,
     ) -> Outcome {
-        settlement::post(
+        settlement::post_to_deposit(
             context,
-            Posting {
+            DepositPosting {
                 merchant: self.program.merchant,
                 kind,
                 units,
@@ -104,21 +104,21 @@ impl Market {
         let mut point = self.bid().proceeds(units).ok_or(Code::Overflow)?;
         let refund = settlement::fallback_refund(context, self, units, value)?;
         if let Some(paid) = refund {
-            point = portion(point, paid, value);
+            point = mul_div_floor(point, paid, value);
             value = paid;
         }
         ensure(point != 0, Error::TradeTooSmall)?;
 
         let seller = context.sender;
         context.burn(&seller, self.program.asset, units)?;
-        self.post(context, LineKind::PointsSold, value, units)?;
+        self.post_to_settlement(context, LineKind::PointsSold, value, units)?;
         pay_income(
             context,
             &seller,
             Some(self.program.merchant),
             value.saturating_sub(point),
         )?;
-        count_fee(
+        reward_fee_payment(
             context,
             self.program.merchant,
             Some(seller),
@@ -155,14 +155,14 @@ impl Market {
         ensure(units != 0, Error::TradeTooSmall)?;
 
         let buyer = context.sender;
-        self.post(context, LineKind::PointsBought, value, units)?;
+        self.post_to_settlement(context, LineKind::PointsBought, value, units)?;
         pay_income(
             context,
             &buyer,
             Some(self.program.merchant),
             point.saturating_sub(value),
         )?;
-        count_fee(
+        reward_fee_payment(
             context,
             self.program.merchant,
             Some(buyer),
@@ -184,7 +184,7 @@ impl Market {
 }
 
 /// Fails with [`Error::Slippage`] unless the limit of a trade `holds`.
-pub(crate) fn within_limit(holds: bool) -> Outcome {
+pub(crate) fn ensure_within_limit(holds: bool) -> Outcome {
     ensure(holds, Error::Slippage)
 }
 
@@ -198,9 +198,12 @@ pub(super) fn change_rate(
     } else {
         Right::Finance
     };
-    check_standing(context, &members::authorize(context, merchant, right)?)?;
+    check_good_standing(
+        context,
+        &members::authorize_merchant_or_staff(context, merchant, right)?,
+    )?;
 
-    let asset = points::program(context, merchant)?.asset;
+    let asset = points::load_program(context, merchant)?.asset;
     let before = context.get(&RATES, merchant);
     let rate = change(context, before)?;
     context.put(&RATES, merchant, &rate);
@@ -254,7 +257,7 @@ pub(super) fn post_price(
     };
 
     if context.is_active(Rule::SettleBeforeLeaving) {
-        record_cut(context, merchant, rate.at(now_ms).price, price);
+        record_rate_cut(context, merchant, rate.at(now_ms).price, price);
     }
     rate.post(
         posted_from(deadline_after(context, &DELAY)),
@@ -264,7 +267,12 @@ pub(super) fn post_price(
     Ok(rate)
 }
 
-fn record_cut(context: &mut Context<'_, '_>, merchant: &AccountId, old_price: u64, new_price: u64) {
+fn record_rate_cut(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    old_price: u64,
+    new_price: u64,
+) {
     if new_price >= old_price {
         return;
     }
@@ -272,10 +280,10 @@ fn record_cut(context: &mut Context<'_, '_>, merchant: &AccountId, old_price: u6
     let at_ms = context.time.0;
     let notice_ms = context.parameter(&CUT_NOTICE).saturating_mul(1000);
     let recent = context
-        .get(&CUTS, merchant)
+        .get(&RATE_CUTS, merchant)
         .filter(|cut| at_ms < cut.at_ms.saturating_add(notice_ms));
     let from_price = recent.map_or(old_price, |cut| cut.from_price.max(old_price));
-    context.put(&CUTS, merchant, &RateCut { from_price, at_ms });
+    context.put(&RATE_CUTS, merchant, &RateCut { from_price, at_ms });
 }
 
 pub(super) fn convert(
@@ -291,10 +299,10 @@ pub(super) fn convert(
         "a conversion needs two different merchants",
     )?;
 
-    let from = Market::open(context, from, false)?;
-    let to = Market::open(context, to, true)?;
+    let from = Market::load_for_trade(context, from, false)?;
+    let to = Market::load_for_trade(context, to, true)?;
     let proceeds = from.sell(context, units)?;
     let bought = to.ask().affordable(proceeds.point).ok_or(Code::Overflow)?;
     to.buy(context, bought)?;
-    proceeds.within_limit(context, bought >= limit)
+    proceeds.check_slippage(context, bought >= limit)
 }

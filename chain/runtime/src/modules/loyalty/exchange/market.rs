@@ -73,13 +73,13 @@ impl Market {
     }
 
     /// Returns what a sale costs the merchant's deposit, with the fee.
-    pub(crate) fn debit(&self) -> Price {
+    pub(crate) fn price_with_merchant_fee(&self) -> Price {
         self.price(BPS.saturating_add(self.fee_bps))
     }
 
     /// Returns an amount of POINT with the merchant's fee on it, rounded up.
     pub(crate) fn with_fee(&self, units: u64) -> u64 {
-        units.saturating_add(units.saturating_sub(portion(
+        units.saturating_add(units.saturating_sub(mul_div_floor(
             units,
             BPS.saturating_sub(self.fee_bps),
             BPS,

@@ -12,15 +12,15 @@ mod rate;
 use self::action::NAME;
 pub use self::action::{Act, Event};
 pub(crate) use self::error::Error;
-pub(crate) use self::execute::within_limit;
+pub(crate) use self::execute::ensure_within_limit;
 use self::execute::{change_rate, convert, post_price};
 pub(crate) use self::market::Market;
 use self::query::Query;
-pub(crate) use self::rate::as_price;
+pub(crate) use self::rate::price_part;
 pub use self::rate::{FeeMode, PRICE_DECIMALS, PRICES, Posted, Price, RATES, Rate};
 use crate::modules::prelude::*;
 use crate::payments::once_per_reference;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 pub(crate) struct Exchange;
 
@@ -33,7 +33,7 @@ impl Module for Exchange {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&RATES];
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = Event;
     type Query = Query;
     type Positions = Self;
@@ -70,8 +70,9 @@ impl Module for Exchange {
                 reference,
                 ..
             } => once_per_reference(context, &reference, &body, |context| {
-                let proceeds = Market::open(context, &merchant, false)?.sell(context, units)?;
-                proceeds.within_limit(context, proceeds.point >= limit)
+                let proceeds =
+                    Market::load_for_trade(context, &merchant, false)?.sell(context, units)?;
+                proceeds.check_slippage(context, proceeds.point >= limit)
             }),
             Act::Buy {
                 merchant,
@@ -79,7 +80,9 @@ impl Module for Exchange {
                 reference,
                 ..
             } => once_per_reference(context, &reference, &body, |context| {
-                within_limit(Market::open(context, &merchant, true)?.buy(context, units)? <= limit)
+                ensure_within_limit(
+                    Market::load_for_trade(context, &merchant, true)?.buy(context, units)? <= limit,
+                )
             }),
             Act::Convert {
                 from,
@@ -102,7 +105,7 @@ impl Module for Exchange {
             } => message!(
                 "{amount} sold for {price}",
                 amount = amount(&asset, &units),
-                price = in_point(&point)
+                price = point_amount_part(&point)
             ),
             Event::Bought {
                 asset,
@@ -111,7 +114,7 @@ impl Module for Exchange {
             } => message!(
                 "{amount} bought for {price}",
                 amount = amount(&asset, &units),
-                price = in_point(&point)
+                price = point_amount_part(&point)
             ),
             Event::Rate {
                 asset,
@@ -123,7 +126,7 @@ impl Module for Exchange {
                 message!(
                     "1 {asset} is {price} from {time}",
                     asset,
-                    price = as_price(&price),
+                    price = price_part(&price),
                     time = Time(from_ms)
                 )
             }

@@ -2,7 +2,7 @@
 
 use super::Exchange;
 use super::parameters::CUT_NOTICE;
-use super::rate::{CUTS, as_price};
+use super::rate::{RATE_CUTS, price_part};
 use super::{Price, RATES};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
@@ -19,7 +19,7 @@ impl Positions for Exchange {
         account: &AccountId,
         now_ms: u64,
     ) -> Read<Option<OpenPosition>> {
-        let Some(cut) = state.entry(&CUTS, account)? else {
+        let Some(cut) = state.entry(&RATE_CUTS, account)? else {
             return Ok(None);
         };
         let until_ms = cut
@@ -41,12 +41,12 @@ impl Positions for Exchange {
 
         let description = message!(
             "Recent cut of the rate, until the rate is {price} again",
-            price = as_price(&cut.from_price)
+            price = price_part(&cut.from_price)
         );
         Ok((units > 0).then(|| {
             OpenPosition::new(description, point, units)
-                .owed()
-                .due(until_ms)
+                .mark_as_debt()
+                .with_due_time(until_ms)
         }))
     }
 }

@@ -7,7 +7,7 @@ use crate::point::POINT_DECIMALS;
 /// The rate of each merchant.
 pub const RATES: Table<AccountId, Rate> = Table::new(EXCHANGE_MODULE, "rates");
 /// The latest cuts of each merchant's rate. Needs protocol 5.
-pub(super) const CUTS: Table<AccountId, RateCut> = Table::new(EXCHANGE_MODULE, "cuts");
+pub(super) const RATE_CUTS: Table<AccountId, RateCut> = Table::new(EXCHANGE_MODULE, "cuts");
 
 /// A series of reductions of a merchant's rate, each made within `exchange.cut_notice_s` of the
 /// previous one.
@@ -24,7 +24,7 @@ pub const PRICE_DECIMALS: u8 = 8;
 /// The lowest and highest price: 0.000001 and 1,000,000 POINT per point. Products of these fit in 128 bits.
 pub const PRICES: std::ops::RangeInclusive<u64> = 100..=100_000_000_000_000;
 /// Maximum number of changes of a rate that can take effect within a day.
-const MAX_CHANGES: usize = 48;
+const MAX_RATE_CHANGES_PER_DAY: usize = 48;
 
 /// Who pays for a trade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -93,7 +93,8 @@ impl Rate {
         }
 
         let is_steep = |old: &Posted| {
-            product(old.price.abs_diff(new.price), BPS) > product(old.price, max_change_bps)
+            widening_mul(old.price.abs_diff(new.price), BPS)
+                > widening_mul(old.price, max_change_bps)
         };
         if self
             .recent
@@ -104,14 +105,17 @@ impl Rate {
         {
             return Err(Error::SteepRateChange.into());
         }
-        ensure(self.recent.len() < MAX_CHANGES, Error::TooManyRateChanges)?;
+        ensure(
+            self.recent.len() < MAX_RATE_CHANGES_PER_DAY,
+            Error::TooManyRateChanges,
+        )?;
 
         self.next = Some(new);
         Ok(())
     }
 }
 
-fn product(one: u64, other: u64) -> u128 {
+fn widening_mul(one: u64, other: u64) -> u128 {
     u128::from(one).saturating_mul(other.into())
 }
 
@@ -127,8 +131,8 @@ impl Price {
     pub fn new(price: u64, decimals: u8, bps: u64) -> Self {
         let digits = decimals.saturating_add(PRICE_DECIMALS - POINT_DECIMALS);
         Self {
-            numerator: product(price, bps),
-            denominator: product(10u64.saturating_pow(digits.into()), BPS),
+            numerator: widening_mul(price, bps),
+            denominator: widening_mul(10u64.saturating_pow(digits.into()), BPS),
         }
     }
 
@@ -160,7 +164,7 @@ impl Price {
     }
 }
 
-pub(crate) fn as_price(price: &u64) -> Part {
+pub(crate) fn price_part(price: &u64) -> Part {
     Part::Quantity {
         units: *price,
         decimals: PRICE_DECIMALS,

@@ -72,7 +72,7 @@ impl Act {
 
     /// Decodes a body if it is an action of this module.
     pub fn of(body: &Body) -> Option<Self> {
-        act_in(POINTS_MODULE, body)
+        decode_module_action(POINTS_MODULE, body)
     }
 }
 
@@ -137,7 +137,9 @@ impl Action for Act {
                 )
             }
             Self::Record { merchant, entries } => match &entries[..] {
-                [entry] => describe_change(merchant, &entry.change).reference(&entry.reference),
+                [entry] => {
+                    describe_change(merchant, &entry.change).with_reference(&entry.reference)
+                }
                 all => {
                     say!(
                         "[Record|Recorded] {count} till entries of {merchant}",
@@ -155,7 +157,7 @@ impl Action for Act {
                 amount = points_of(merchant, units),
                 merchant
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::OfferLink {
                 merchant, account, ..
             } => {
@@ -176,7 +178,7 @@ impl Action for Act {
                 "[Return|Returned] {amount} to a member number",
                 amount = points_of(merchant, units)
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::Claim { merchant, sale, .. } => {
                 say!(
                     "[Collect|Collected] the points of receipt {sale} of {merchant}",

@@ -2,28 +2,28 @@
 
 use super::error::Error;
 use super::links::other_card_balance;
-use super::pending::{self, Sale};
+use super::pending::{self, SaleKey};
 use super::state::{
-    CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, NAME, PENDING, PROGRAMS,
-    Program, ProgramTotals, Recorded, program,
+    AWARD_RELEASE_TIMES, CUSTODY_ACCOUNT, Card, Change, Customer, ENTRIES, Entry, Event,
+    ISSUER_ACCOUNT, NAME, PROGRAMS, Program, ProgramTotals, Recorded, load_program,
 };
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::payments::{MAX_REFERENCE, REFERENCE_RULE};
-use crate::settlement::check_standing;
+use crate::payments::{INVALID_REFERENCE_MESSAGE, MAX_REFERENCE};
+use crate::settlement::check_good_standing;
 
 /// Maximum number of entries in one action.
 pub const MAX_ENTRIES: usize = 256;
 
 /// Issues `units` of points to `to`. It calls `Context::pot` first, because the ledger lets a
 /// module issue only after the module has named its issuing account.
-pub(super) fn issue(
+pub(super) fn issue_points(
     context: &mut Context<'_, '_>,
     to: &AccountId,
     asset: AssetId,
     units: u64,
 ) -> Outcome {
-    context.pot(ISSUER);
+    context.pot(ISSUER_ACCOUNT);
     if units > 0 {
         context.issue(to, asset, units)?;
     }
@@ -46,23 +46,23 @@ fn award(
             account
         }
         (Customer::Member(_), None) => {
-            card.balance = add(card.balance, rest)?;
-            context.pot(CUSTODY)
+            card.balance = add_checked(card.balance, rest)?;
+            context.pot(CUSTODY_ACCOUNT)
         }
     };
-    issue(context, &to, asset, rest)
+    issue_points(context, &to, asset, rest)
 }
 
 /// Burns up to `units` of the points on a customer's card. Returns the shortfall if the card has
 /// too few.
-fn burn_held(
+fn burn_card_points(
     context: &mut Context<'_, '_>,
     card: &mut Card,
     asset: AssetId,
     units: u64,
 ) -> Outcome<u64> {
     let taken = units.min(card.balance);
-    let custody = context.pot(CUSTODY);
+    let custody = context.pot(CUSTODY_ACCOUNT);
     match taken {
         0 => {}
         // A reversal must also work while the points are frozen.
@@ -73,14 +73,14 @@ fn burn_held(
     Ok(units.saturating_sub(taken))
 }
 
-pub(super) fn reverse(
+pub(super) fn reverse_award(
     context: &mut Context<'_, '_>,
     card: &mut Card,
     asset: AssetId,
     customer: Customer,
     units: u64,
 ) -> Outcome {
-    let mut missing = burn_held(context, card, asset, units)?;
+    let mut missing = burn_card_points(context, card, asset, units)?;
     let wallet = match customer {
         Customer::Account(account) => Some((account, missing)),
         Customer::Member(_) => card
@@ -95,7 +95,7 @@ pub(super) fn reverse(
         missing = missing.saturating_sub(taken);
         card.forwarded = card.forwarded.saturating_sub(taken);
     }
-    card.debt = add(card.debt, missing)?;
+    card.debt = add_checked(card.debt, missing)?;
     Ok(())
 }
 
@@ -125,11 +125,11 @@ fn take_from_sale(
 }
 
 /// Applies a change, and returns its customer and its units.
-pub(super) fn apply(
+pub(super) fn apply_change(
     context: &mut Context<'_, '_>,
     program: &mut Program,
     change: &Change,
-    sale: Option<&Sale>,
+    sale: Option<&SaleKey>,
 ) -> Outcome<(Customer, u64)> {
     let (customer, units) = match change {
         Change::Award { customer, units } => (*customer, *units),
@@ -140,13 +140,13 @@ pub(super) fn apply(
             (Customer::Member(*member), *units)
         }
     };
-    require(context, units > 0, AMOUNT_RULE)?;
+    require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
     let asset = program.asset;
     let is_pending = match (change, sale) {
         (Change::Award { .. }, Some(sale)) => {
-            pending::defer(context, program, sale, customer, units)?
+            pending::defer_award(context, program, sale, customer, units)?
         }
-        (Change::Reverse { sale, .. }, _) => pending::reduce(
+        (Change::Reverse { sale, .. }, _) => pending::reduce_pending_award(
             context,
             program,
             &(program.merchant, sale.clone()),
@@ -165,9 +165,9 @@ pub(super) fn apply(
             _ if is_pending => {}
             Change::Award { .. } => award(context, card, asset, customer, units)?,
             Change::Reverse { .. } | Change::Deduct { .. } => {
-                reverse(context, card, asset, customer, units)?
+                reverse_award(context, card, asset, customer, units)?
             }
-            Change::Redeem { .. } if burn_held(context, card, asset, units)? > 0 => {
+            Change::Redeem { .. } if burn_card_points(context, card, asset, units)? > 0 => {
                 return Err(Error::TooFewPoints.into());
             }
             Change::Redeem { .. } => {}
@@ -182,15 +182,21 @@ pub(super) fn apply(
             card.account
         };
         if let Some(wallet) = wallet.filter(|_| !matches!(change, Change::Award { .. })) {
-            crate::settlement::trim_cover(context, program.merchant, wallet, moved, |context| {
-                let on_cards = card
-                    .balance
-                    .saturating_add(other_card_balance(context, asset, wallet, customer));
-                context
-                    .holding(&wallet, asset)
-                    .balance
-                    .saturating_add(on_cards)
-            })?;
+            crate::settlement::release_cover_of_burnt_points(
+                context,
+                program.merchant,
+                wallet,
+                moved,
+                |context| {
+                    let on_cards = card
+                        .balance
+                        .saturating_add(other_card_balance(context, asset, wallet, customer));
+                    context
+                        .holding(&wallet, asset)
+                        .balance
+                        .saturating_add(on_cards)
+                },
+            )?;
         }
         ProgramTotals::update(context, &program.merchant, |totals| {
             let total = match change {
@@ -230,21 +236,21 @@ pub(super) fn record(
     merchant: &AccountId,
     entries: Vec<Entry>,
 ) -> Outcome {
-    let member = members::authorize(context, merchant, Right::Till)?;
+    let member = members::authorize_merchant_or_staff(context, merchant, Right::Till)?;
     require(
         context,
         (1..=MAX_ENTRIES).contains(&entries.len()),
         "an action has 1 to 256 entries",
     )?;
-    let before = program(context, merchant)?;
-    let standing = check_standing(context, &member);
+    let before = load_program(context, merchant)?;
+    let standing = check_good_standing(context, &member);
     let mut program = before;
     let mut moved = 0u64;
     for entry in entries {
         require(
             context,
-            is_text(&entry.reference, MAX_REFERENCE),
-            REFERENCE_RULE,
+            is_valid_text(&entry.reference, MAX_REFERENCE),
+            INVALID_REFERENCE_MESSAGE,
         )?;
         let content = entry.content();
         let key = (*merchant, entry.reference);
@@ -256,7 +262,7 @@ pub(super) fn record(
                     ..
                 },
             ) if first.content == content
-                || repeats(context, program.asset, &entry.change, &first) =>
+                || is_retry_under_other_secret(context, program.asset, &entry.change, &first) =>
             {
                 emit(
                     context,
@@ -282,7 +288,8 @@ pub(super) fn record(
                     )?;
                 }
 
-                let (customer, units) = apply(context, &mut program, &entry.change, Some(&key))?;
+                let (customer, units) =
+                    apply_change(context, &mut program, &entry.change, Some(&key))?;
                 let transaction = context.id;
                 let height = context.sequence.0;
                 context.put(
@@ -296,7 +303,7 @@ pub(super) fn record(
                         reversible: is_award.then_some(units),
                     },
                 );
-                moved = add(moved, units)?;
+                moved = add_checked(moved, units)?;
             }
         }
     }
@@ -308,7 +315,12 @@ pub(super) fn record(
 
 /// Whether `change` is a retry of the entry `first`, differing only in that the same member number
 /// was hashed with another of the merchant's secrets.
-fn repeats(context: &Context<'_, '_>, asset: AssetId, change: &Change, first: &Recorded) -> bool {
+fn is_retry_under_other_secret(
+    context: &Context<'_, '_>,
+    asset: AssetId,
+    change: &Change,
+    first: &Recorded,
+) -> bool {
     let mut change = change.clone();
     let (Change::Award {
         customer: Customer::Member(member),
@@ -323,13 +335,14 @@ fn repeats(context: &Context<'_, '_>, asset: AssetId, change: &Change, first: &R
         return false;
     };
     let given = Customer::Member(std::mem::replace(member, earlier));
-    given.current(context, asset) == first.customer.current(context, asset)
+    given.under_current_secret(context, asset)
+        == first.customer.under_current_secret(context, asset)
         && crate::payments::content_hash(&change) == first.content
 }
 
 /// Issues what is left of a pending award.
-pub(super) fn release(context: &mut Context<'_, '_>, sale: &Sale) -> Outcome {
-    if members::member(context, &sale.0)?
+pub(super) fn release_pending_award(context: &mut Context<'_, '_>, sale: &SaleKey) -> Outcome {
+    if members::require_member(context, &sale.0)?
         .check_not_frozen(context)
         .is_err()
     {
@@ -342,12 +355,12 @@ pub(super) fn release(context: &mut Context<'_, '_>, sale: &Sale) -> Outcome {
         ..
     } = context.get(&ENTRIES, sale).ok_or(Error::UnknownSale)?;
     let units = reversible.unwrap_or(0);
-    let mut program = program(context, &sale.0)?;
-    context.delete(&PENDING, sale);
-    pending::update_units(context, &program, customer, |before| {
+    let mut program = load_program(context, &sale.0)?;
+    context.delete(&AWARD_RELEASE_TIMES, sale);
+    pending::update_pending_units(context, &program, customer, |before| {
         before.saturating_sub(units)
     });
-    apply(
+    apply_change(
         context,
         &mut program,
         &Change::Award { customer, units },

@@ -5,9 +5,10 @@ use wmall_ledger::{AssetTerms, MAX_NAME};
 use super::entries::MAX_ENTRIES;
 use super::error::Error;
 use super::state::{
-    CARDS, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS,
-    MOVED, MOVED_UNDER, MemberId, MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program,
-    ProgramTotals, ROTATIONS, Recorded, predecessor_count, program,
+    CARDS, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER_ACCOUNT, MAX_POINTS_DECIMALS,
+    MERCHANTS, MemberId, MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program, ProgramTotals,
+    REKEY_FINGERPRINTS, REKEYED_MEMBER_IDS, Recorded, SECRET_ROTATIONS, load_program,
+    predecessor_count,
 };
 use super::{entries, links};
 use crate::members::{self, Role};
@@ -43,7 +44,7 @@ pub(crate) fn issue_bought(
     merchant: &AccountId,
     units: u64,
 ) -> Outcome {
-    call(
+    call_module(
         context,
         POINTS_MODULE,
         &(merchant, Request::Issue { units }),
@@ -58,7 +59,7 @@ pub(crate) fn award_purchase(
     buyer: &AccountId,
     units: u64,
 ) -> Outcome {
-    call(
+    call_module(
         context,
         POINTS_MODULE,
         &(merchant, Request::Award { to: *buyer, units }),
@@ -66,7 +67,7 @@ pub(crate) fn award_purchase(
 }
 
 /// Takes back points of a refunded order, unless the merchant has left. Only the mall may call this.
-pub(crate) fn take_back(
+pub(crate) fn take_back_order_points(
     context: &mut Context<'_, '_>,
     merchant: &members::Member,
     from: AccountId,
@@ -76,21 +77,27 @@ pub(crate) fn take_back(
         return Ok(());
     }
 
-    let asset = program(context, &merchant.account)?.asset;
+    let asset = load_program(context, &merchant.account)?.asset;
     let burnt = units.min(context.holding(&from, asset).balance);
-    call(
+    call_module(
         context,
         POINTS_MODULE,
         &(merchant.account, Request::TakeBack { from, units }),
     )?;
 
-    crate::settlement::trim_cover(context, merchant.account, from, burnt, |context| {
-        let on_card = links::other_card_balance(context, asset, from, Customer::Account(from));
-        context
-            .holding(&from, asset)
-            .balance
-            .saturating_add(on_card)
-    })
+    crate::settlement::release_cover_of_burnt_points(
+        context,
+        merchant.account,
+        from,
+        burnt,
+        |context| {
+            let on_card = links::other_card_balance(context, asset, from, Customer::Account(from));
+            context
+                .holding(&from, asset)
+                .balance
+                .saturating_add(on_card)
+        },
+    )
 }
 
 /// Records an entry of the sender, which is a contract on a merchant's staff. Only the module `contracts` may call this.
@@ -99,7 +106,7 @@ pub(crate) fn record_for_contract(
     merchant: &AccountId,
     entry: &Entry,
 ) -> Outcome {
-    call(
+    call_module(
         context,
         POINTS_MODULE,
         &(merchant, Request::Record(entry.clone())),
@@ -117,7 +124,7 @@ pub(crate) fn use_reference(
         reference,
         customer,
     };
-    call(context, POINTS_MODULE, &(merchant, request))
+    call_module(context, POINTS_MODULE, &(merchant, request))
 }
 
 /// Handles a request from another module, if `caller` is the module that may make it.
@@ -130,19 +137,24 @@ pub(super) fn serve(
     match (caller, request) {
         (EXCHANGE_MODULE, Request::Issue { units }) => {
             let buyer = context.sender;
-            entries::issue(context, &buyer, program(context, merchant)?.asset, units)
+            entries::issue_points(
+                context,
+                &buyer,
+                load_program(context, merchant)?.asset,
+                units,
+            )
         }
         (CONTRACTS_MODULE, Request::Record(entry)) => {
             entries::record(context, merchant, vec![entry])
         }
         (BILLS_MODULE, Request::Redeem { units }) => burn_redeemed(context, merchant, units),
         (MALL_MODULE, Request::Award { to, units }) => {
-            let mut program = program(context, merchant)?;
+            let mut program = load_program(context, merchant)?;
             let award = Change::Award {
                 customer: Customer::Account(to),
                 units,
             };
-            entries::apply(context, &mut program, &award, None)?;
+            entries::apply_change(context, &mut program, &award, None)?;
             context.put(&PROGRAMS, merchant, &program);
             Ok(())
         }
@@ -177,11 +189,11 @@ fn reverse_purchase(
     customer: Customer,
     units: u64,
 ) -> Outcome {
-    let mut program = program(context, merchant)?;
+    let mut program = load_program(context, merchant)?;
     let asset = program.asset;
     let supply_before = context.supply(asset)?;
     let debt = Card::update(context, &mut program, &customer, |context, card| {
-        entries::reverse(context, card, asset, customer, units).map(|()| card.debt)
+        entries::reverse_award(context, card, asset, customer, units).map(|()| card.debt)
     })?;
 
     let burnt = supply_before.saturating_sub(context.supply(asset)?);
@@ -202,7 +214,7 @@ fn reverse_purchase(
     Ok(())
 }
 
-pub(super) fn create(
+pub(super) fn create_program(
     context: &mut Context<'_, '_>,
     symbol: String,
     name: String,
@@ -210,16 +222,16 @@ pub(super) fn create(
     fingerprint: [u8; 32],
 ) -> Outcome {
     let merchant = members::active_member(context, &context.sender, Role::Merchant)?.account;
-    ensure(program(context, &merchant).is_err(), Error::HasPoints)?;
+    ensure(load_program(context, &merchant).is_err(), Error::HasPoints)?;
     let rule =
         "points need a name of 1 to 32 bytes without control characters, and at most 8 decimals";
     require(
         context,
-        is_text(&name, MAX_NAME) && decimals <= MAX_POINTS_DECIMALS,
+        is_valid_text(&name, MAX_NAME) && decimals <= MAX_POINTS_DECIMALS,
         rule,
     )?;
 
-    let issuer = context.pot(ISSUER);
+    let issuer = context.pot(ISSUER_ACCOUNT);
     let asset = context
         .create_asset(name, decimals, issuer)
         .ok_or(Code::Overflow)?;
@@ -256,7 +268,7 @@ pub(super) fn burn_redeemed(
     units: u64,
 ) -> Outcome {
     let holder = context.sender;
-    context.burn(&holder, program(context, merchant)?.asset, units)?;
+    context.burn(&holder, load_program(context, merchant)?.asset, units)?;
     ProgramTotals::update(context, merchant, |totals| {
         totals.redeemed = totals.redeemed.wrapping_add(units)
     });
@@ -274,7 +286,7 @@ pub(crate) fn redeem_for_bill(
     merchant: &AccountId,
     units: u64,
 ) -> Outcome {
-    call(
+    call_module(
         context,
         POINTS_MODULE,
         &(merchant, Request::Redeem { units }),
@@ -282,8 +294,8 @@ pub(crate) fn redeem_for_bill(
     crate::settlement::release_cover(context, merchant, units)
 }
 
-pub(super) fn set_pending(context: &mut Context<'_, '_>, seconds: u32) -> Outcome {
-    let merchant = program(context, &context.sender)?.merchant;
+pub(super) fn set_pending_period(context: &mut Context<'_, '_>, seconds: u32) -> Outcome {
+    let merchant = load_program(context, &context.sender)?.merchant;
     require(
         context,
         u64::from(seconds) <= 366 * DAY_S,
@@ -300,10 +312,10 @@ pub(super) fn rekey(
     fingerprint: [u8; 32],
     moves: Vec<(MemberId, MemberId)>,
 ) -> Outcome {
-    let before = program(context, &context.sender)?;
+    let before = load_program(context, &context.sender)?;
     if context.is_active(Rule::OneMovePerSecret) && before.fingerprint != fingerprint {
         let rotation = (predecessor_count(&*context)?, context.sequence.0);
-        context.put(&ROTATIONS, &before.merchant, &rotation);
+        context.put(&SECRET_ROTATIONS, &before.merchant, &rotation);
     }
 
     let program = Program {
@@ -318,7 +330,8 @@ pub(super) fn rekey(
     )?;
 
     for (old, new) in moves {
-        let [from, to] = [old, new].map(|id| Customer::Member(id).current(context, asset));
+        let [from, to] =
+            [old, new].map(|id| Customer::Member(id).under_current_secret(context, asset));
         require(
             context,
             to == Customer::Member(new),
@@ -332,18 +345,18 @@ pub(super) fn rekey(
         }
 
         if context.is_active(Rule::OneMovePerSecret) {
-            let is_taken = context.get(&MOVED_UNDER, &(asset, old)) == Some(fingerprint);
+            let is_taken = context.get(&REKEY_FINGERPRINTS, &(asset, old)) == Some(fingerprint);
             ensure(!is_taken, Error::CardTaken)?;
-            context.delete(&MOVED_UNDER, &(asset, old));
-            context.put(&MOVED_UNDER, &(asset, new), &fingerprint);
+            context.delete(&REKEY_FINGERPRINTS, &(asset, old));
+            context.put(&REKEY_FINGERPRINTS, &(asset, new), &fingerprint);
         }
 
         // The new id may already have a card or pending awards, so merge the two.
         let [from, to] = [from, to].map(|customer| customer.position(asset));
         if let Some(mut card) = context.get(&CARDS, &from) {
             let newer = context.get(&CARDS, &to).unwrap_or_default();
-            card.balance = add(card.balance, newer.balance)?;
-            card.debt = add(card.debt, newer.debt)?;
+            card.balance = add_checked(card.balance, newer.balance)?;
+            card.debt = add_checked(card.debt, newer.debt)?;
             card.offered = newer.offered.or(card.offered);
             if card.account.and(newer.account).is_some() {
                 MemberTotals::update(context, asset, |totals| {
@@ -362,12 +375,12 @@ pub(super) fn rekey(
             context.put(
                 &PENDING_UNITS,
                 &to,
-                &add(units, context.get(&PENDING_UNITS, &to).unwrap_or(0))?,
+                &add_checked(units, context.get(&PENDING_UNITS, &to).unwrap_or(0))?,
             );
             context.delete(&PENDING_UNITS, &from);
         }
 
-        context.put(&MOVED, &(asset, old), &new);
+        context.put(&REKEYED_MEMBER_IDS, &(asset, old), &new);
     }
 
     context.put(&PROGRAMS, &program.merchant, &program);

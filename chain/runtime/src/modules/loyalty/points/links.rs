@@ -2,23 +2,24 @@
 
 use super::error::Error;
 use super::state::{
-    CARDS, CUSTODY, Card, Customer, Event, LINKS, MemberId, NAME, OFFERS, PROGRAMS, program,
+    CARDS, CUSTODY_ACCOUNT, Card, Customer, Event, LINK_OFFERS, LINKS, MemberId, NAME, PROGRAMS,
+    load_program,
 };
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
 
 /// Offers a member number to a wallet. Only the latest offer of a number can be accepted.
-pub(super) fn offer(
+pub(super) fn offer_link(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     member: MemberId,
     account: AccountId,
 ) -> Outcome {
-    members::authorize(context, merchant, Right::Till)?;
-    let mut program = program(context, merchant)?;
+    members::authorize_merchant_or_staff(context, merchant, Right::Till)?;
+    let mut program = load_program(context, merchant)?;
 
     context.appoint(account);
-    context.put(&OFFERS, &(program.asset, account), &member);
+    context.put(&LINK_OFFERS, &(program.asset, account), &member);
     let balance = Card::update(
         context,
         &mut program,
@@ -41,12 +42,12 @@ pub(super) fn offer(
 }
 
 /// Accepts the offer to the sender, if there is one, and moves the balance of the linked number to the sender.
-pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
-    let mut program = program(context, merchant)?;
+pub(super) fn accept_link(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
+    let mut program = load_program(context, merchant)?;
     let account = context.sender;
     let asset = program.asset;
     if context.is_active(Rule::Suspensions) {
-        members::member(context, merchant)?.check_not_frozen(context)?;
+        members::require_member(context, merchant)?.check_not_frozen(context)?;
     }
 
     let key = (program.asset, account);
@@ -54,12 +55,12 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
         let card = context.get(
             &CARDS,
             &Customer::Member(*member)
-                .current(context, asset)
+                .under_current_secret(context, asset)
                 .position(asset),
         );
         card.is_some_and(|card| card.offered == Some(account))
     };
-    let offered = context.get(&OFFERS, &key).filter(is_open);
+    let offered = context.get(&LINK_OFFERS, &key).filter(is_open);
     let member = offered
         .or_else(|| context.get(&LINKS, &key))
         .ok_or(Error::NoLink)?;
@@ -86,7 +87,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
 
             card.offered = card.offered.filter(|offered| *offered != account);
             let units = std::mem::take(&mut card.balance);
-            let custody = context.pot(CUSTODY);
+            let custody = context.pot(CUSTODY_ACCOUNT);
             card.forwarded = card.forwarded.saturating_add(units);
             if units > 0 {
                 context.transfer((&custody, &account), asset, units)?;
@@ -95,7 +96,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
         },
     )?;
 
-    context.delete(&OFFERS, &key);
+    context.delete(&LINK_OFFERS, &key);
     context.put(&LINKS, &key, &member);
     context.put(&PROGRAMS, merchant, &program);
     emit(
@@ -117,10 +118,10 @@ pub(super) fn return_to_card(
     merchant: &AccountId,
     units: u64,
 ) -> Outcome {
-    let mut program = program(context, merchant)?;
+    let mut program = load_program(context, merchant)?;
     let account = context.sender;
     let asset = program.asset;
-    let custody = context.pot(CUSTODY);
+    let custody = context.pot(CUSTODY_ACCOUNT);
     let member = context
         .get(&LINKS, &(asset, account))
         .ok_or(Error::NoLink)?;
@@ -132,7 +133,7 @@ pub(super) fn return_to_card(
         |context, card| {
             ensure(card.account == Some(account), Error::NoLink)?;
             context.transfer((&account, &custody), asset, units)?;
-            card.balance = add(card.balance, units)?;
+            card.balance = add_checked(card.balance, units)?;
             card.forwarded = card.forwarded.saturating_sub(units);
             Ok(())
         },
@@ -151,8 +152,8 @@ pub(super) fn other_card_balance(
 ) -> u64 {
     let linked = context
         .get(&LINKS, &(asset, wallet))
-        .map(|member| Customer::Member(member).current(context, asset));
-    let other = linked.filter(|linked| *linked != customer.current(context, asset));
+        .map(|member| Customer::Member(member).under_current_secret(context, asset));
+    let other = linked.filter(|linked| *linked != customer.under_current_secret(context, asset));
     let card = other.and_then(|other| context.get(&CARDS, &other.position(asset)));
     card.filter(|card| card.account == Some(wallet))
         .map_or(0, |card| card.balance)

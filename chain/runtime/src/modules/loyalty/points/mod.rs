@@ -14,20 +14,21 @@ mod vouchers;
 pub use self::action::Act;
 pub use self::entries::MAX_ENTRIES;
 use self::error::Error;
-use self::execute::create;
+use self::execute::create_program;
 pub(crate) use self::execute::{
-    award_purchase, issue_bought, record_for_contract, redeem_for_bill, take_back, use_reference,
+    award_purchase, issue_bought, record_for_contract, redeem_for_bill, take_back_order_points,
+    use_reference,
 };
 use self::query::Query;
-pub(crate) use self::state::program;
+pub(crate) use self::state::load_program;
 pub use self::state::{
     CARDS, Card, Change, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MAX_POINTS_DECIMALS,
     MEMBER_TOTALS, MERCHANTS, MemberId, MemberTotals, PENDING_UNITS, PROGRAMS, Program, Recorded,
     members_account,
 };
-pub(crate) use self::state::{ProgramTotals, TOTALS};
+pub(crate) use self::state::{PROGRAM_TOTALS, ProgramTotals};
 use crate::modules::prelude::*;
-use crate::payments::{REFERENCE_RULE, once_per_reference};
+use crate::payments::{INVALID_REFERENCE_MESSAGE, once_per_reference};
 
 pub(crate) struct Points;
 
@@ -39,7 +40,7 @@ impl Module for Points {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&PROGRAMS, &MERCHANTS];
 
     type Act = Act;
-    type Due = pending::Sale;
+    type Due = pending::SaleKey;
     type Event = Event;
     type Query = Query;
     type Positions = Self;
@@ -52,17 +53,17 @@ impl Module for Points {
                 name,
                 decimals,
                 fingerprint,
-            } => create(context, symbol, name, decimals, fingerprint),
+            } => create_program(context, symbol, name, decimals, fingerprint),
             Act::Record { merchant, entries } => entries::record(context, &merchant, entries),
             Act::Redeem { units: 0, .. } | Act::Return { units: 0, .. } => {
-                require(context, false, AMOUNT_RULE)
+                require(context, false, ZERO_AMOUNT_MESSAGE)
             }
             Act::Redeem {
                 merchant,
                 units,
                 ref reference,
             } => {
-                require(context, !reference.is_empty(), REFERENCE_RULE)?;
+                require(context, !reference.is_empty(), INVALID_REFERENCE_MESSAGE)?;
                 once_per_reference(context, reference, &act.body(), |context| {
                     execute::redeem(context, &merchant, units)
                 })
@@ -73,14 +74,14 @@ impl Module for Points {
                 voucher,
                 units,
             } => vouchers::claim(context, &(merchant, sale), voucher, units),
-            Act::SetPending { seconds } => execute::set_pending(context, seconds),
+            Act::SetPending { seconds } => execute::set_pending_period(context, seconds),
             Act::Rekey { fingerprint, moves } => execute::rekey(context, fingerprint, moves),
             Act::OfferLink {
                 merchant,
                 member,
                 account,
-            } => links::offer(context, &merchant, member, account),
-            Act::AcceptLink { merchant } => links::accept(context, &merchant),
+            } => links::offer_link(context, &merchant, member, account),
+            Act::AcceptLink { merchant } => links::accept_link(context, &merchant),
             Act::Return {
                 merchant,
                 units,
@@ -92,12 +93,12 @@ impl Module for Points {
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let (merchant, request) = decoded(request)?;
+        let (merchant, request) = decode_payload(request)?;
         execute::serve(context, caller, &merchant, request)
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        for merchant in all(state, &MERCHANTS)? {
+        for merchant in read_all_values(state, &MERCHANTS)? {
             let Some(Program {
                 asset, held, debt, ..
             }) = state.get(&PROGRAMS, &merchant)?
@@ -107,7 +108,7 @@ impl Module for Points {
 
             let mut links = 0u64;
             let mut totals = (0u128, 0u128);
-            for card in each(state, &CARDS, positions(asset.0, 0)) {
+            for card in iter_values(state, &CARDS, group_range_from(asset.0, 0)) {
                 let card = card?;
                 links = links.saturating_add(card.account.is_some().into());
                 totals.0 = totals.0.saturating_add(card.balance.into());
@@ -115,13 +116,13 @@ impl Module for Points {
             }
 
             let mut pending = 0u128;
-            for units in each(state, &PENDING_UNITS, positions(asset.0, 0)) {
+            for units in iter_values(state, &PENDING_UNITS, group_range_from(asset.0, 0)) {
                 pending = pending.saturating_add(units?.into());
             }
 
             if pending
                 != state
-                    .get(&TOTALS, &merchant)?
+                    .get(&PROGRAM_TOTALS, &merchant)?
                     .unwrap_or_default()
                     .pending
                     .into()
@@ -204,6 +205,6 @@ impl Module for Points {
     }
 
     fn run_due(sale: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
-        entries::release(context, &sale)
+        entries::release_pending_award(context, &sale)
     }
 }

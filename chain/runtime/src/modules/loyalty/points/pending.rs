@@ -1,22 +1,23 @@
 //! Awards that wait for the end of a return period. Their points are issued only then.
 
 use super::state::{
-    Customer, ENTRIES, MemberTotals, PENDING, PENDING_UNITS, Program, ProgramTotals, TOTALS,
+    AWARD_RELEASE_TIMES, Customer, ENTRIES, MemberTotals, PENDING_UNITS, PROGRAM_TOTALS, Program,
+    ProgramTotals,
 };
 use crate::modules::prelude::*;
 
 /// A sale: its merchant and its reference.
-pub(super) type Sale = (AccountId, String);
+pub(super) type SaleKey = (AccountId, String);
 
 /// Applies `change` to a customer's pending units, and to the totals that include them.
-pub(super) fn update_units(
+pub(super) fn update_pending_units(
     context: &mut Context<'_, '_>,
     program: &Program,
     customer: Customer,
     change: impl Fn(u64) -> u64,
 ) {
     let at = customer
-        .current(context, program.asset)
+        .under_current_secret(context, program.asset)
         .position(program.asset);
     match change(context.get(&PENDING_UNITS, &at).unwrap_or(0)) {
         0 => context.delete(&PENDING_UNITS, &at),
@@ -34,9 +35,9 @@ pub(super) fn update_units(
 }
 
 /// Schedules the release of a sale's pending award, `delay_ms` from now.
-pub(super) fn schedule_release(context: &mut Context<'_, '_>, sale: &Sale, delay_ms: u64) {
+pub(super) fn schedule_release(context: &mut Context<'_, '_>, sale: &SaleKey, delay_ms: u64) {
     let at = context.time.plus(delay_ms);
-    context.put(&PENDING, sale, &at.0);
+    context.put(&AWARD_RELEASE_TIMES, sale, &at.0);
     ProgramTotals::update(context, &sale.0, |totals| {
         totals.last_release_ms = totals.last_release_ms.max(at.0)
     });
@@ -45,15 +46,15 @@ pub(super) fn schedule_release(context: &mut Context<'_, '_>, sale: &Sale, delay
 
 /// Keeps an award pending if the merchant has set a pending period. Returns whether the award was
 /// deferred.
-pub(super) fn defer(
+pub(super) fn defer_award(
     context: &mut Context<'_, '_>,
     program: &Program,
-    sale: &Sale,
+    sale: &SaleKey,
     customer: Customer,
     units: u64,
 ) -> Outcome<bool> {
     let totals = if context.is_active(Rule::PendingAwards) {
-        context.get(&TOTALS, &program.merchant)
+        context.get(&PROGRAM_TOTALS, &program.merchant)
     } else {
         None
     };
@@ -62,13 +63,16 @@ pub(super) fn defer(
     };
 
     // Check that issuing all pending awards would not overflow the supply.
-    add(add(totals.pending, units)?, context.supply(program.asset)?)?;
+    add_checked(
+        add_checked(totals.pending, units)?,
+        context.supply(program.asset)?,
+    )?;
     if let Customer::Account(account) = customer {
         context.check_account(&account)?;
         context.appoint(account);
     }
 
-    update_units(context, program, customer, |before| {
+    update_pending_units(context, program, customer, |before| {
         before.saturating_add(units)
     });
     schedule_release(
@@ -81,22 +85,22 @@ pub(super) fn defer(
 
 /// Subtracts reversed units from a sale's pending award. Returns `false` if the award is not
 /// pending.
-pub(super) fn reduce(
+pub(super) fn reduce_pending_award(
     context: &mut Context<'_, '_>,
     program: &Program,
-    sale: &Sale,
+    sale: &SaleKey,
     customer: Customer,
     units: u64,
 ) -> bool {
     let Some(at_ms) = context
         .is_active(Rule::PendingAwards)
-        .then(|| context.get(&PENDING, sale))
+        .then(|| context.get(&AWARD_RELEASE_TIMES, sale))
         .flatten()
     else {
         return false;
     };
 
-    update_units(context, program, customer, |before| {
+    update_pending_units(context, program, customer, |before| {
         before.saturating_sub(units)
     });
     if context
@@ -104,7 +108,7 @@ pub(super) fn reduce(
         .is_some_and(|recorded| recorded.reversible == Some(0))
     {
         context.cancel_named(Priority::User, Time(at_ms), sale);
-        context.delete(&PENDING, sale);
+        context.delete(&AWARD_RELEASE_TIMES, sale);
     }
     true
 }

@@ -1,13 +1,16 @@
 //! The points of a wallet that are pending, or under its linked member numbers.
 
 use super::Points;
-use super::state::CUSTODY;
+use super::state::CUSTODY_ACCOUNT;
 use super::{Act, CARDS, Customer, MERCHANTS, PENDING_UNITS, members_account, query};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Points {
-    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(CUSTODY, "the member numbers")];
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::for_recorded_payments(
+        CUSTODY_ACCOUNT,
+        "the member numbers",
+    )];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         // List nothing in an audit of all owners. Most loyalty member numbers are linked to no
@@ -32,7 +35,7 @@ impl Positions for Points {
                     .unwrap_or_default();
                 let description = message!("Linked member number of {merchant}", merchant);
                 let position = OpenPosition::new(description, asset, card.balance)
-                    .closed_by(Act::AcceptLink { merchant }.body());
+                    .with_closing_action(Act::AcceptLink { merchant }.body());
                 listing.add(owner, members_account(), position);
             }
         }

@@ -1,8 +1,8 @@
 //! Queries of the points module.
 
 use super::state::{
-    CARDS, Card, Customer, ENTRIES, LINKS, MERCHANTS, MOVED, MemberId, PENDING_UNITS, PROGRAMS,
-    Program, ROTATIONS, Recorded, predecessor_count,
+    CARDS, Card, Customer, ENTRIES, LINKS, MERCHANTS, MemberId, PENDING_UNITS, PROGRAMS, Program,
+    REKEYED_MEMBER_IDS, Recorded, SECRET_ROTATIONS, predecessor_count,
 };
 use crate::modules::prelude::*;
 
@@ -72,7 +72,7 @@ impl ModuleQuery for Query {
         Ok(match self {
             Self::Program(merchant) => Response::Program(state.get(&PROGRAMS, &merchant)?),
             Self::Programs { from } => {
-                let merchants = page(state, &MERCHANTS, from.into()..=u32::MAX.into(), PAGE)?;
+                let merchants = read_page(state, &MERCHANTS, from.into()..=u32::MAX.into(), PAGE)?;
                 let programs = merchants
                     .iter()
                     .filter_map(|merchant| state.get(&PROGRAMS, merchant).transpose());
@@ -91,7 +91,7 @@ impl ModuleQuery for Query {
             Self::Rotation(merchant) => {
                 let current = predecessor_count(&state)?;
                 let height = |(chain, height)| if chain == current { height } else { 0 };
-                Response::Rotation(state.get(&ROTATIONS, &merchant)?.map(height))
+                Response::Rotation(state.get(&SECRET_ROTATIONS, &merchant)?.map(height))
             }
             Self::Link { merchant, account } => {
                 Response::Link(linked_member(state, &merchant, account)?)
@@ -118,7 +118,7 @@ pub(super) fn linked_member(
     };
 
     for _ in 0..PAGE {
-        let Some(next) = state.get(&MOVED, &(asset, member))? else {
+        let Some(next) = state.get(&REKEYED_MEMBER_IDS, &(asset, member))? else {
             break;
         };
         member = next;

@@ -15,16 +15,16 @@ pub const CARDS: Table<Position, Card> = Table::new(POINTS_MODULE, "cards");
 /// The references that have been used, by merchant and text.
 pub const ENTRIES: Table<(AccountId, String), Recorded> = Table::new(POINTS_MODULE, "entries");
 /// The member number that was last offered to each account.
-pub(super) const OFFERS: Table<(AssetId, AccountId), MemberId> =
+pub(super) const LINK_OFFERS: Table<(AssetId, AccountId), MemberId> =
     Table::new(POINTS_MODULE, "offers");
 /// The member number that was last linked to each account.
 pub(super) const LINKS: Table<(AssetId, AccountId), MemberId> = Table::new(POINTS_MODULE, "links");
 
 pub(super) const NAME: &str = "points";
 /// The account that issues all points.
-pub(super) const ISSUER: &str = "issuer";
+pub(super) const ISSUER_ACCOUNT: &str = "issuer";
 /// The account that holds the points of all member numbers.
-pub(super) const CUSTODY: &str = "members";
+pub(super) const CUSTODY_ACCOUNT: &str = "members";
 
 /// Result code: the merchant has used the reference for another entry.
 pub const ENTRY_CONFLICT: u16 = 902;
@@ -53,7 +53,7 @@ pub struct Program {
     pub debt: u64,
 }
 
-pub(crate) fn program(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Program> {
+pub(crate) fn load_program(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Program> {
     context
         .get(&PROGRAMS, merchant)
         .ok_or(Error::NoPoints.into())
@@ -77,14 +77,18 @@ pub enum Customer {
 impl Customer {
     /// Returns the position in [`CARDS`] of this customer's card for an asset.
     pub fn position(&self, asset: AssetId) -> Position {
-        position(asset.0, u128::from_be_bytes(self.suffix()))
+        position_in_group(asset.0, u128::from_be_bytes(self.suffix()))
     }
 
     /// Returns the customer's id under the merchant's newest secret.
-    pub(super) fn current(mut self, context: &Context<'_, '_>, asset: AssetId) -> Self {
+    pub(super) fn under_current_secret(
+        mut self,
+        context: &Context<'_, '_>,
+        asset: AssetId,
+    ) -> Self {
         while context.is_active(Rule::MemberSecretRotation)
             && let Self::Member(id) = self
-            && let Some(next) = context.get(&MOVED, &(asset, id))
+            && let Some(next) = context.get(&REKEYED_MEMBER_IDS, &(asset, id))
         {
             self = Self::Member(next);
         }
@@ -123,14 +127,14 @@ impl Card {
         change: impl FnOnce(&mut Context<'_, '_>, &mut Self) -> Outcome<T>,
     ) -> Outcome<T> {
         let at = customer
-            .current(context, program.asset)
+            .under_current_secret(context, program.asset)
             .position(program.asset);
         let before = context.get(&CARDS, &at).unwrap_or_default();
         let mut card = before;
         let result = change(context, &mut card)?;
 
-        program.held = add(program.held.saturating_sub(before.balance), card.balance)?;
-        program.debt = add(program.debt.saturating_sub(before.debt), card.debt)?;
+        program.held = add_checked(program.held.saturating_sub(before.balance), card.balance)?;
+        program.debt = add_checked(program.debt.saturating_sub(before.debt), card.debt)?;
 
         let links = |card: &Self| u64::from(card.account.is_some());
         if matches!(customer, Customer::Member(_))
@@ -265,25 +269,29 @@ impl Event {
 
 /// Returns the account that holds the points of all member numbers.
 pub fn members_account() -> AccountId {
-    pot(POINTS_MODULE, CUSTODY)
+    pot(POINTS_MODULE, CUSTODY_ACCOUNT)
 }
 
 /// The totals and settings of each merchant, from protocol 4 on.
-pub(crate) const TOTALS: Table<AccountId, ProgramTotals> = Table::new(POINTS_MODULE, "totals");
+pub(crate) const PROGRAM_TOTALS: Table<AccountId, ProgramTotals> =
+    Table::new(POINTS_MODULE, "totals");
 /// The time at which each pending award is issued, by merchant and reference.
-pub(super) const PENDING: Table<(AccountId, String), u64> = Table::new(POINTS_MODULE, "pending");
+pub(super) const AWARD_RELEASE_TIMES: Table<(AccountId, String), u64> =
+    Table::new(POINTS_MODULE, "pending");
 /// The pending units of each customer, at the position of its card.
 pub const PENDING_UNITS: Table<Position, u64> = Table::new(POINTS_MODULE, "pending-units");
 /// Maps a member number's old id to its new id, after the merchant has replaced the secret with
 /// which it hashes member numbers.
-pub(super) const MOVED: Table<(AssetId, MemberId), MemberId> = Table::new(POINTS_MODULE, "moved");
+pub(super) const REKEYED_MEMBER_IDS: Table<(AssetId, MemberId), MemberId> =
+    Table::new(POINTS_MODULE, "moved");
 /// For each member id to which a card was moved, the fingerprint of the merchant's secret at that
 /// move. It keeps a card from moving twice under one secret. Needs protocol 5.
-pub(super) const MOVED_UNDER: Table<(AssetId, MemberId), [u8; 32]> =
+pub(super) const REKEY_FINGERPRINTS: Table<(AssetId, MemberId), [u8; 32]> =
     Table::new(POINTS_MODULE, "moved-under");
 /// When each merchant last replaced its member secret, as `(predecessor count, block height)`. The
 /// count tells which chain the height belongs to. Needs protocol 5.
-pub(super) const ROTATIONS: Table<AccountId, (u64, u64)> = Table::new(POINTS_MODULE, "rotations");
+pub(super) const SECRET_ROTATIONS: Table<AccountId, (u64, u64)> =
+    Table::new(POINTS_MODULE, "rotations");
 
 /// Returns how many earlier chains this chain has succeeded. Block heights restart on each
 /// successor chain.
@@ -314,9 +322,9 @@ impl ProgramTotals {
         change: impl FnOnce(&mut Self),
     ) {
         if context.is_active(Rule::Cover) {
-            let mut totals = context.get(&TOTALS, merchant).unwrap_or_default();
+            let mut totals = context.get(&PROGRAM_TOTALS, merchant).unwrap_or_default();
             change(&mut totals);
-            context.put(&TOTALS, merchant, &totals);
+            context.put(&PROGRAM_TOTALS, merchant, &totals);
         }
     }
 }
@@ -340,7 +348,7 @@ pub struct MemberTotals {
 impl MemberTotals {
     /// Returns the position of an asset in [`MEMBER_TOTALS`].
     pub fn position(asset: AssetId) -> Position {
-        position(asset.0, 0)
+        position_in_group(asset.0, 0)
     }
 
     pub(super) fn update(

@@ -1,10 +1,10 @@
 //! Moves a sale from a voucher to the wallet that has scanned it, so that a later refund reaches that wallet.
 
 use super::error::Error;
-use super::pending::{self, Sale};
+use super::pending::{self, SaleKey};
 use super::state::{
-    Card, Change, Customer, ENTRIES, Event, NAME, PENDING, PROGRAMS, ProgramTotals, Recorded,
-    program,
+    AWARD_RELEASE_TIMES, Card, Change, Customer, ENTRIES, Event, NAME, PROGRAMS, ProgramTotals,
+    Recorded, load_program,
 };
 use crate::members;
 use crate::modules::prelude::*;
@@ -12,7 +12,7 @@ use crate::payments::content_hash;
 
 pub(super) fn claim(
     context: &mut Context<'_, '_>,
-    sale: &Sale,
+    sale: &SaleKey,
     voucher: AccountId,
     awarded: u64,
 ) -> Outcome {
@@ -50,16 +50,16 @@ pub(super) fn claim(
         .reversible
         .filter(|left| *left > 0 && recorded.customer == from)
         .ok_or(Error::AlreadyClaimed)?;
-    members::member(context, &sale.0)?.check_not_frozen(context)?;
+    members::require_member(context, &sale.0)?.check_not_frozen(context)?;
 
-    let mut program = program(context, &sale.0)?;
+    let mut program = load_program(context, &sale.0)?;
     let asset = program.asset;
-    let is_pending = context.get(&PENDING, sale).is_some();
+    let is_pending = context.get(&AWARD_RELEASE_TIMES, sale).is_some();
     if is_pending {
-        pending::update_units(context, &program, from, |before| {
+        pending::update_pending_units(context, &program, from, |before| {
             before.saturating_sub(units)
         });
-        pending::update_units(context, &program, to, |before| before.saturating_add(units));
+        pending::update_pending_units(context, &program, to, |before| before.saturating_add(units));
     } else {
         context.transfer((&voucher, &wallet), asset, units)?;
         crate::settlement::move_cover(context, asset, voucher, Some(wallet), units)?;
@@ -73,13 +73,19 @@ pub(super) fn claim(
             ProgramTotals::update(context, &sale.0, |totals| {
                 totals.reversed = totals.reversed.wrapping_add(repaid)
             });
-            crate::settlement::trim_cover(context, sale.0, wallet, repaid, |context| {
-                let on_card = super::links::other_card_balance(context, asset, wallet, to);
-                context
-                    .holding(&wallet, asset)
-                    .balance
-                    .saturating_add(on_card)
-            })?;
+            crate::settlement::release_cover_of_burnt_points(
+                context,
+                sale.0,
+                wallet,
+                repaid,
+                |context| {
+                    let on_card = super::links::other_card_balance(context, asset, wallet, to);
+                    context
+                        .holding(&wallet, asset)
+                        .balance
+                        .saturating_add(on_card)
+                },
+            )?;
         }
         Ok(card.debt)
     })?;

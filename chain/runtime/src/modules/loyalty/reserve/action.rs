@@ -1,7 +1,7 @@
 //! Actions of the reserve module, and their descriptions.
 
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 /// An action of the reserve module. `Attest` and `Withdraw` need a reference; for the basket it is optional.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -101,7 +101,7 @@ impl Act {
 
     /// Decodes a body if it is an action of this module.
     pub fn of(body: &Body) -> Option<Self> {
-        act_in(RESERVE_MODULE, body)
+        decode_module_action(RESERVE_MODULE, body)
     }
 }
 
@@ -117,7 +117,7 @@ impl Action for Act {
                 "[List|Listed] the points of {merchant} in the basket, with a ceiling of {ceiling} and a haircut \
                  of {haircut}",
                 merchant,
-                ceiling = in_point(ceiling),
+                ceiling = point_amount_part(ceiling),
                 haircut = Part::Share(*haircut_bps)
             ),
             Self::Attest {
@@ -126,10 +126,10 @@ impl Action for Act {
                 reference,
             } => say!(
                 "[Mint|Minted] {amount} for money from {to}",
-                amount = in_point(units),
+                amount = point_amount_part(units),
                 to
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::Withdraw {
                 gateway,
                 units,
@@ -137,9 +137,9 @@ impl Action for Act {
             } => say!(
                 "[Ask|Asked] {gateway} to pay out {amount} as money",
                 gateway,
-                amount = in_point(units)
+                amount = point_amount_part(units)
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::Pay { withdrawal } => say!("[Pay|Paid] withdrawal {withdrawal}", withdrawal),
             Self::Cancel { withdrawal, .. } => {
                 say!("[Cancel|Cancelled] withdrawal {withdrawal}", withdrawal)
@@ -156,7 +156,7 @@ impl Action for Act {
                 "Put {amount} into the basket",
                 amount = points_of(merchant, units)
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::Redeem {
                 merchant,
                 units,
@@ -166,7 +166,7 @@ impl Action for Act {
                 "[Take|Took] {amount} out of the basket",
                 amount = points_of(merchant, units)
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::Correct {
                 gateway,
                 reference,
@@ -175,11 +175,11 @@ impl Action for Act {
                 "[Lower|Lowered] the attestation {reference} of {gateway} to {amount}",
                 reference,
                 gateway,
-                amount = in_point(units)
+                amount = point_amount_part(units)
             ),
             Self::Move { from, to, units } => say!(
                 "[Move|Moved] money for {amount} from {from} to {to}",
-                amount = in_point(units),
+                amount = point_amount_part(units),
                 from,
                 to
             ),
@@ -195,10 +195,10 @@ impl Action for Act {
                 reference,
             } => say!(
                 "[Pay|Paid] up to {amount} to write off the points of {merchant}",
-                amount = in_point(units),
+                amount = point_amount_part(units),
                 merchant
             )
-            .reference(reference),
+            .with_reference(reference),
         }
     }
 

@@ -2,11 +2,11 @@
 
 use super::error::Error;
 use super::money;
-use super::state::{BASKET, Listing, POT};
+use super::state::{BASKET, BASKET_ACCOUNT, Listing};
 use crate::exchange::Market;
 use crate::members::{self, MEMBERS};
 use crate::modules::prelude::*;
-use crate::point::{pay_fee, point};
+use crate::point::{pay_fee, point_asset_id};
 use crate::points;
 use crate::settlement::{self, DEPOSITS};
 
@@ -15,7 +15,7 @@ pub const MAX_LISTINGS: usize = 64;
 /// For each points asset: the points that liquidations have sold so far, and the POINT that they
 /// took from the merchant's deposit. This keeps a repeated liquidation from taking the basket's
 /// share of the deposit twice.
-const LIQUIDATED: Table<AssetId, (u64, u64)> = Table::new(RESERVE_MODULE, "liquidated");
+const LIQUIDATION_TOTALS: Table<AssetId, (u64, u64)> = Table::new(RESERVE_MODULE, "liquidated");
 
 /// A listing with the value of its points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -61,15 +61,18 @@ pub fn basket(state: Reader<'_>, now_ms: u64) -> Result<Vec<Valued>, StateError>
         Ok(Valued {
             listing,
             value: market.map_or(Ok(0), |market| {
-                covered_value(&state, &market, &listing, now_ms)
+                value_backed_by_deposit(&state, &market, &listing, now_ms)
             })?,
         })
     };
-    all(state, &BASKET)?.into_iter().map(valued).collect()
+    read_all_values(state, &BASKET)?
+        .into_iter()
+        .map(valued)
+        .collect()
 }
 
 /// Lists a merchant's points, or changes their terms. An empty listing with a ceiling of 0 is removed.
-pub(super) fn list(
+pub(super) fn set_listing(
     context: &mut Context<'_, '_>,
     merchant: AccountId,
     ceiling: u64,
@@ -81,7 +84,7 @@ pub(super) fn list(
         "a haircut is below 100%",
     )?;
 
-    let asset = points::program(context, &merchant)?.asset;
+    let asset = points::load_program(context, &merchant)?.asset;
     let at = Position(asset.0.into());
     let existing = context.get(&BASKET, &at);
     let (points, minted) = existing.map_or((0, 0), |known| (known.points, known.minted));
@@ -121,7 +124,7 @@ fn load_listing(
     merchant: &AccountId,
     needs_standing: bool,
 ) -> Outcome<(Market, Listing)> {
-    let market = Market::open(context, merchant, needs_standing)?;
+    let market = Market::load_for_trade(context, merchant, needs_standing)?;
     let listing = context
         .get(&BASKET, &Position(market.program.asset.0.into()))
         .ok_or(Error::NotInBasket)?;
@@ -148,24 +151,24 @@ pub(super) fn mint(
         return Err(crate::exchange::Error::TradeTooSmall.into());
     }
 
-    listing.minted = add(listing.minted, minted)
+    listing.minted = add_checked(listing.minted, minted)
         .ok()
         .filter(|sum| *sum <= listing.ceiling)
         .ok_or(Error::AboveCeiling)?;
-    listing.points = add(listing.points, units)?;
+    listing.points = add_checked(listing.points, units)?;
     settlement::release_cover(context, merchant, units)?;
     if context.is_active(Rule::Liquidations) {
-        context.delete(&LIQUIDATED, &listing.asset);
+        context.delete(&LIQUIDATION_TOTALS, &listing.asset);
     }
 
     if context.is_active(Rule::Cover)
-        && covered_value(context, &market, &listing, context.time.0)? < listing.minted
+        && value_backed_by_deposit(context, &market, &listing, context.time.0)? < listing.minted
     {
         return Err(Error::Underbacked.into());
     }
 
     let sender = context.sender;
-    let pot = context.pot(POT);
+    let pot = context.pot(BASKET_ACCOUNT);
     context.transfer((&sender, &pot), listing.asset, units)?;
     context.put(&BASKET, &Position(listing.asset.0.into()), &listing);
     money::mint(context, &sender, minted).map(|()| minted)
@@ -190,9 +193,9 @@ pub(super) fn redeem(
     listing.minted = listing.minted.saturating_sub(burnt);
 
     let sender = context.sender;
-    let pot = context.pot(POT);
+    let pot = context.pot(BASKET_ACCOUNT);
     if burnt > 0 {
-        context.burn(&sender, point(context)?, burnt)?;
+        context.burn(&sender, point_asset_id(context)?, burnt)?;
     }
     pay_fee(context, &sender, cost.saturating_sub(burnt))?;
     context.transfer((&pot, &sender), listing.asset, units)?;
@@ -205,7 +208,7 @@ pub(super) fn redeem(
 ///
 /// If the merchant is not in good standing, all holders of its points are expected to sell. Until
 /// the period for their claims ends, the basket then counts only its pro rata share of the deposit.
-fn covered_value(
+fn value_backed_by_deposit(
     state: &impl StateSource,
     market: &Market,
     listing: &Listing,
@@ -216,16 +219,16 @@ fn covered_value(
     };
 
     let deposit = state.entry(&DEPOSITS, &Position(member.id.into()))?;
-    let mut funds = settlement::unreserved(state, market, now_ms)?;
+    let mut funds = settlement::unreserved_deposit(state, market, now_ms)?;
     if settlement::obstacle(&member, deposit.as_ref(), now_ms).is_some()
-        && !settlement::has_wound_down(state, &member.account, now_ms)?
+        && !settlement::has_claim_period_ended(state, &member.account, now_ms)?
     {
         let (sold, received) = state
-            .entry(&LIQUIDATED, &listing.asset)?
+            .entry(&LIQUIDATION_TOTALS, &listing.asset)?
             .unwrap_or_default();
         let [own, all] = [listing.points, state.supply(listing.asset)?]
             .map(|points| points.saturating_add(sold));
-        funds = portion(funds.saturating_add(received), own, all).saturating_sub(received);
+        funds = mul_div_floor(funds.saturating_add(received), own, all).saturating_sub(received);
     }
     Ok(value_at_rate(market, listing).min(funds))
 }
@@ -234,7 +237,9 @@ fn load_defaulted_listing(
     context: &Context<'_, '_>,
     merchant: &AccountId,
 ) -> Outcome<(Market, Listing)> {
-    if settlement::check_standing(context, &members::member(context, merchant)?).is_ok() {
+    if settlement::check_good_standing(context, &members::require_member(context, merchant)?)
+        .is_ok()
+    {
         return Err(Error::NotInDefault.into());
     }
     load_listing(context, merchant, false)
@@ -249,45 +254,53 @@ fn burn_minted(
     units: u64,
 ) -> Outcome {
     let at = Position(listing.asset.0.into());
-    context.burn(payer, point(context)?, units.min(listing.minted))?;
+    context.burn(payer, point_asset_id(context)?, units.min(listing.minted))?;
     listing.minted = listing.minted.saturating_sub(units);
     if listing.minted > 0 {
         context.put(&BASKET, &at, &listing);
         return Ok(());
     }
 
-    let pot = context.pot(POT);
+    let pot = context.pot(BASKET_ACCOUNT);
     context.delete(&BASKET, &at);
-    context.delete(&LIQUIDATED, &listing.asset);
+    context.delete(&LIQUIDATION_TOTALS, &listing.asset);
     Ok(context.burn(&pot, listing.asset, listing.points)?)
 }
 
 pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
     let (market, mut listing) = load_defaulted_listing(context, merchant)?;
-    let funds = covered_value(context, &market, &listing, context.time.0)?;
+    let funds = value_backed_by_deposit(context, &market, &listing, context.time.0)?;
     let needed = market
         .bid()
         .affordable(listing.minted)
         .map_or(u64::MAX, |units| units.saturating_add(1));
     let units = market
-        .debit()
+        .price_with_merchant_fee()
         .affordable(funds)
         .unwrap_or(u64::MAX)
         .min(needed)
         .min(listing.points);
 
     // The basket is the seller.
-    let pot = context.pot(POT);
+    let pot = context.pot(BASKET_ACCOUNT);
     context.sender = pot;
     let proceeds = market.sell_without_event(context, units)?.point;
 
-    let (sold, received) = context.get(&LIQUIDATED, &listing.asset).unwrap_or_default();
+    let (sold, received) = context
+        .get(&LIQUIDATION_TOTALS, &listing.asset)
+        .unwrap_or_default();
     context.put(
-        &LIQUIDATED,
+        &LIQUIDATION_TOTALS,
         &listing.asset,
         &(
-            add(sold, units)?,
-            add(received, market.debit().cost(units).ok_or(Code::Overflow)?)?,
+            add_checked(sold, units)?,
+            add_checked(
+                received,
+                market
+                    .price_with_merchant_fee()
+                    .cost(units)
+                    .ok_or(Code::Overflow)?,
+            )?,
         ),
     );
 

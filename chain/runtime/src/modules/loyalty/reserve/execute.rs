@@ -4,15 +4,15 @@ use wmall_ledger::AssetTerms;
 
 use super::basket::MAX_LISTINGS;
 use super::error::Error;
-use super::money::{BURNT, GATEWAYS};
-use super::state::{BASKET, ISSUER};
+use super::money::{GATEWAYS, LEGACY_BURNT_POINT};
+use super::state::{BASKET, ISSUER_ACCOUNT};
 use crate::modules::prelude::*;
-use crate::point::{POINT, POINT_DECIMALS, point};
+use crate::point::{POINT, POINT_DECIMALS, point_asset_id};
 
-pub(super) fn open(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
-    ensure(point(context).is_err(), Error::HasPoint)?;
+pub(super) fn create_point_asset(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
+    ensure(point_asset_id(context).is_err(), Error::HasPoint)?;
 
-    let issuer = context.pot(ISSUER);
+    let issuer = context.pot(ISSUER_ACCOUNT);
     let asset = context
         .create_asset("POINT".into(), POINT_DECIMALS, issuer)
         .ok_or(Code::Overflow)?;
@@ -30,9 +30,9 @@ pub(super) fn open(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
 
 /// Records how much POINT holders burnt before protocol 4, so that supply plus burnt POINT equals
 /// the backing.
-pub(super) fn count_burnt(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn record_legacy_burns(context: &mut Context<'_, '_>) -> Outcome {
     const MAX_GATEWAYS: usize = 8192;
-    let Ok(point) = point(context) else {
+    let Ok(point) = point_asset_id(context) else {
         return Ok(());
     };
 
@@ -46,7 +46,7 @@ pub(super) fn count_burnt(context: &mut Context<'_, '_>) -> Outcome {
         .map(|(_, listing)| listing.minted);
 
     context.put(
-        &BURNT,
+        &LEGACY_BURNT_POINT,
         &(),
         &(sum(money.chain(minted)).saturating_sub(context.supply(point)?.into()) as u64),
     );

@@ -15,7 +15,7 @@ use wmall_ledger::council;
 pub use self::action::Act;
 pub use self::basket::{MAX_LISTINGS, Valued, basket};
 pub(crate) use self::error::Error;
-use self::execute::open;
+use self::execute::create_point_asset;
 pub use self::money::{
     GATEWAYS, Gateway, PAYOUT_COUNTS, PAYOUTS, WITHDRAWALS, Withdrawal, payout_position,
     withdrawal_fee,
@@ -24,14 +24,14 @@ pub use self::parameters::{DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
 use self::query::Query;
 pub use self::query::{Backing, unreachable_money};
 pub use self::state::{BASKET, Listing, basket_account, withdrawals_account};
-use crate::exchange::within_limit;
+use crate::exchange::ensure_within_limit;
 use crate::modules::prelude::*;
-use crate::payments::{REFERENCE_RULE, once_per_reference};
+use crate::payments::{INVALID_REFERENCE_MESSAGE, once_per_reference};
 use crate::point::POINT;
 
 /// The payload of the scheduled action that migrates to protocol 4. All other payloads are the
 /// `(gateway, id)` of a withdrawal, which is never `(0, 0)`.
-const MIGRATION: (u32, u64) = (0, 0);
+const MIGRATION_SENTINEL: (u32, u64) = (0, 0);
 
 pub(crate) struct Reserve;
 
@@ -72,24 +72,24 @@ impl Module for Reserve {
             | Act::Move { units: 0, .. }
             | Act::WriteOff { units: 0, .. }
             | Act::Withdraw { units: 0, .. }
-            | Act::Redeem { units: 0, .. } => require(context, false, AMOUNT_RULE),
+            | Act::Redeem { units: 0, .. } => require(context, false, ZERO_AMOUNT_MESSAGE),
             Act::Attest { reference, .. } | Act::Withdraw { reference, .. }
                 if reference.is_empty() =>
             {
-                require(context, false, REFERENCE_RULE)
+                require(context, false, INVALID_REFERENCE_MESSAGE)
             }
-            Act::Open { symbol } => open(context, symbol),
+            Act::Open { symbol } => create_point_asset(context, symbol),
             Act::List {
                 merchant,
                 ceiling,
                 haircut_bps,
-            } => basket::list(context, merchant, ceiling, haircut_bps),
+            } => basket::set_listing(context, merchant, ceiling, haircut_bps),
             Act::Attest {
                 to,
                 units,
                 reference,
             } => once_per_reference(context, &reference, &body, |context| {
-                money::attest(context, &to, units, &reference)
+                money::attest_deposit(context, &to, units, &reference)
             }),
             Act::Withdraw {
                 gateway,
@@ -102,7 +102,7 @@ impl Module for Reserve {
                 gateway,
                 reference,
                 units,
-            } => money::correct(context, gateway, reference, units),
+            } => money::correct_attestation(context, gateway, reference, units),
             Act::Move { from, to, units } => money::move_money(context, &from, to, units),
             Act::Liquidate { merchant } => basket::liquidate(context, &merchant),
             Act::WriteOff {
@@ -115,7 +115,7 @@ impl Module for Reserve {
             Act::Cancel {
                 gateway,
                 withdrawal,
-            } => money::cancel(context, &gateway, withdrawal),
+            } => money::cancel_withdrawal(context, &gateway, withdrawal),
             Act::Pay { withdrawal } => money::decide_withdrawal(context, withdrawal, true),
             Act::Decline { withdrawal } => money::decide_withdrawal(context, withdrawal, false),
             Act::Mint {
@@ -124,7 +124,7 @@ impl Module for Reserve {
                 reference,
                 ..
             } => once_per_reference(context, &reference, &body, |context| {
-                within_limit(basket::mint(context, &merchant, units)? >= limit)
+                ensure_within_limit(basket::mint(context, &merchant, units)? >= limit)
             }),
             Act::Redeem {
                 merchant,
@@ -132,15 +132,15 @@ impl Module for Reserve {
                 reference,
                 ..
             } => once_per_reference(context, &reference, &body, |context| {
-                within_limit(basket::redeem(context, &merchant, units)? <= limit)
+                ensure_within_limit(basket::redeem(context, &merchant, units)? <= limit)
             }),
         }
     }
 
     /// Removes an undecided withdrawal at its deadline. The ledger returns the held POINT.
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
-        if due == MIGRATION {
-            return execute::count_burnt(context);
+        if due == MIGRATION_SENTINEL {
+            return execute::record_legacy_burns(context);
         }
         let (gateway, id) = due;
         money::remove_withdrawal(context, gateway, id, false);
@@ -152,15 +152,15 @@ impl Module for Reserve {
             return Ok(None);
         };
 
-        let gateways = all(state, &GATEWAYS)?;
-        let listings = all(state, &BASKET)?;
+        let gateways = read_all_values(state, &GATEWAYS)?;
+        let listings = read_all_values(state, &BASKET)?;
         let backing = gateways
             .iter()
             .map(|gateway| gateway.attested)
             .chain(listings.iter().map(|listing| listing.minted));
         if sum([
             state.supply(point)?,
-            state.get(&money::BURNT, &())?.unwrap_or(0),
+            state.get(&money::LEGACY_BURNT_POINT, &())?.unwrap_or(0),
         ]) != sum(backing)
         {
             return Ok(Some(
@@ -175,7 +175,7 @@ impl Module for Reserve {
             ..
         } in gateways
         {
-            let open = page(state, &WITHDRAWALS, positions(id, 0), usize::MAX)?;
+            let open = read_page(state, &WITHDRAWALS, group_range_from(id, 0), usize::MAX)?;
             if pending > attested
                 || sum(open.iter().map(|withdrawal| withdrawal.units)) != pending.into()
             {
@@ -208,6 +208,6 @@ impl Module for Reserve {
     }
 
     fn migration(from: u16) -> Option<Vec<u8>> {
-        (from < 4).then(|| encode(&MIGRATION))
+        (from < 4).then(|| encode(&MIGRATION_SENTINEL))
     }
 }

@@ -4,10 +4,10 @@ use wmall_ledger::HoldTerms;
 
 use super::error::Error;
 use super::parameters::{CORRECTION, DAILY_LIMIT, DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
-use super::state::ISSUER;
+use super::state::ISSUER_ACCOUNT;
 use crate::members::{self, Role, Status};
 use crate::modules::prelude::*;
-use crate::point::point;
+use crate::point::point_asset_id;
 use crate::wmall::pay_income;
 
 /// The gateways that have attested money, by member id.
@@ -18,15 +18,15 @@ pub const WITHDRAWALS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, 
 const ATTESTATIONS: Table<(AccountId, String), (AccountId, u64, u64)> =
     Table::new(RESERVE_MODULE, "attestations");
 /// The gateway to which a revoked gateway's money last moved.
-const HEIRS: Table<AccountId, AccountId> = Table::new(RESERVE_MODULE, "heirs");
+const SUCCESSOR_GATEWAYS: Table<AccountId, AccountId> = Table::new(RESERVE_MODULE, "heirs");
 /// When the council corrects an attestation, it follows the money from a revoked gateway through at
 /// most this many successor gateways.
-const MAX_MOVES: usize = 8;
+const MAX_SUCCESSOR_HOPS: usize = 8;
 /// The POINT that holders burnt before protocol 4. The money and points that backed it are still on
 /// the books, so the supply invariant adds this amount.
-pub(super) const BURNT: Table<(), u64> = Table::new(RESERVE_MODULE, "burnt");
+pub(super) const LEGACY_BURNT_POINT: Table<(), u64> = Table::new(RESERVE_MODULE, "burnt");
 /// The withdrawals that each gateway has paid, so that a retry can tell them from expired ones. Needs protocol 4.
-pub(super) const PAID: Table<(u32, u64), ()> = Table::new(RESERVE_MODULE, "paid");
+pub(super) const PAID_WITHDRAWALS: Table<(u32, u64), ()> = Table::new(RESERVE_MODULE, "paid");
 /// The withdrawals that each gateway has recorded as paid, in order; see [`payout_position`]. A
 /// gateway that burns the POINT first reads this table as its queue of money to send. Needs
 /// protocol 4.
@@ -36,7 +36,7 @@ pub const PAYOUT_COUNTS: Table<u32, u64> = Table::new(RESERVE_MODULE, "payout-co
 
 /// Returns the position of a payout of the gateway with this member id. Payouts count up from 0.
 pub fn payout_position(gateway: u32, number: u64) -> Position {
-    position(gateway, number.into())
+    position_in_group(gateway, number.into())
 }
 
 /// The money that a gateway holds for POINT. Amounts are in units of POINT.
@@ -83,8 +83,8 @@ pub struct Withdrawal {
 /// Issues `units` of POINT to `to`. It calls `Context::pot` first, because the ledger lets a module
 /// issue only after the module has named its issuing account.
 pub(super) fn mint(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
-    context.pot(ISSUER);
-    Ok(context.issue(to, point(context)?, units)?)
+    context.pot(ISSUER_ACCOUNT);
+    Ok(context.issue(to, point_asset_id(context)?, units)?)
 }
 
 /// Loads the record of an active gateway, or an empty record if none is stored.
@@ -102,7 +102,7 @@ fn active_gateway(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gate
         }))
 }
 
-pub(super) fn attest(
+pub(super) fn attest_deposit(
     context: &mut Context<'_, '_>,
     to: &AccountId,
     units: u64,
@@ -122,7 +122,7 @@ pub(super) fn attest(
         return Err(Error::AboveGatewayLimit.into());
     }
 
-    gateway.attested = add(gateway.attested, units)?;
+    gateway.attested = add_checked(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
     if context.is_active(Rule::AttestationCorrections) {
         context.put(
@@ -141,7 +141,7 @@ pub(super) fn withdraw(
     reference: &str,
 ) -> Outcome {
     let mut gateway = active_gateway(context, gateway)?;
-    gateway.pending = add(gateway.pending, units)
+    gateway.pending = add_checked(gateway.pending, units)
         .ok()
         .filter(|sum| *sum <= gateway.attested)
         .ok_or(Error::NotAttested)?;
@@ -149,12 +149,12 @@ pub(super) fn withdraw(
     let fee = withdrawal_fee(units, context.parameter(&WITHDRAWAL_FEE));
     let until_ms = deadline_after(context, &DEADLINE);
     let holder = context.sender;
-    let payee = context.pot(ISSUER);
+    let payee = context.pot(ISSUER_ACCOUNT);
     let id = context.place_hold(HoldTerms {
         payer: holder,
         payee,
-        asset: point(context)?,
-        units: add(units, fee)?,
+        asset: point_asset_id(context)?,
+        units: add_checked(units, fee)?,
         until_ms,
     })?;
 
@@ -166,7 +166,11 @@ pub(super) fn withdraw(
         reference: reference.into(),
         until_ms,
     };
-    context.put(&WITHDRAWALS, &position(gateway.id, id.into()), &withdrawal);
+    context.put(
+        &WITHDRAWALS,
+        &position_in_group(gateway.id, id.into()),
+        &withdrawal,
+    );
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
     context.schedule_named(
         Priority::User,
@@ -185,7 +189,7 @@ pub(super) fn remove_withdrawal(
     is_paid: bool,
 ) -> Option<Withdrawal> {
     let gateway_position = Position(gateway.into());
-    let at = position(gateway, id.into());
+    let at = position_in_group(gateway, id.into());
     let withdrawal = context.get(&WITHDRAWALS, &at)?;
     let mut gateway = context.get(&GATEWAYS, &gateway_position)?;
 
@@ -202,14 +206,14 @@ pub(super) fn remove_withdrawal(
 
 /// Pays or declines one of the sender's withdrawals.
 pub(super) fn decide_withdrawal(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
-    let gateway = members::member(context, &context.sender)?;
+    let gateway = members::require_member(context, &context.sender)?;
     if is_paid && context.is_active(Rule::PayoutRecords) {
         ensure(
-            context.get(&PAID, &(gateway.id, id)).is_none(),
+            context.get(&PAID_WITHDRAWALS, &(gateway.id, id)).is_none(),
             Error::AlreadyPaid,
         )?;
         gateway.check_active_as(Role::Gateway)?;
-        context.put(&PAID, &(gateway.id, id), &());
+        context.put(&PAID_WITHDRAWALS, &(gateway.id, id), &());
     }
 
     let gateway = gateway.id;
@@ -222,20 +226,24 @@ pub(super) fn decide_withdrawal(context: &mut Context<'_, '_>, id: u64, is_paid:
     if context.is_active(Rule::PayoutRecords) {
         let count = context.get(&PAYOUT_COUNTS, &gateway).unwrap_or(0);
         context.put(&PAYOUTS, &payout_position(gateway, count), &withdrawal);
-        context.put(&PAYOUT_COUNTS, &gateway, &add(count, 1)?);
+        context.put(&PAYOUT_COUNTS, &gateway, &add_checked(count, 1)?);
     }
 
-    let issuer = context.pot(ISSUER);
-    context.capture(id, add(units, fee)?)?;
-    context.burn(&issuer, point(context)?, units)?;
-    crate::growth::count_fee(context, context.sender, Some(withdrawal.holder), fee)?;
+    let issuer = context.pot(ISSUER_ACCOUNT);
+    context.capture(id, add_checked(units, fee)?)?;
+    context.burn(&issuer, point_asset_id(context)?, units)?;
+    crate::growth::reward_fee_payment(context, context.sender, Some(withdrawal.holder), fee)?;
     pay_income(context, &issuer, None, fee)
 }
 
 /// Cancels a withdrawal of the sender. The sender must be frozen, because otherwise the gateway
 /// could be paying it at the same time.
-pub(super) fn cancel(context: &mut Context<'_, '_>, gateway: &AccountId, id: u64) -> Outcome {
-    let gateway = members::member(context, gateway)?.id;
+pub(super) fn cancel_withdrawal(
+    context: &mut Context<'_, '_>,
+    gateway: &AccountId,
+    id: u64,
+) -> Outcome {
+    let gateway = members::require_member(context, gateway)?.id;
     let withdrawal = remove_withdrawal(context, gateway, id, false);
     ensure(
         withdrawal.is_some_and(|withdrawal| withdrawal.holder == context.sender),
@@ -263,7 +271,7 @@ pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
 /// Lowers a gateway's attested money by up to `units`, except what open withdrawals need.
 /// Returns the part of `units` that could not be deducted.
 fn deduct_attested(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outcome<u64> {
-    let at = Position(members::member(context, gateway)?.id.into());
+    let at = Position(members::require_member(context, gateway)?.id.into());
     let mut gateway = context.get(&GATEWAYS, &at).ok_or(Error::NotAttested)?;
     let taken = units.min(gateway.attested.saturating_sub(gateway.pending));
     gateway.attested = gateway.attested.saturating_sub(taken);
@@ -272,7 +280,7 @@ fn deduct_attested(context: &mut Context<'_, '_>, gateway: &AccountId, units: u6
 }
 
 /// Lowers an attestation to `units`, and burns the difference from its recipient.
-pub(super) fn correct(
+pub(super) fn correct_attestation(
     context: &mut Context<'_, '_>,
     gateway: AccountId,
     reference: String,
@@ -303,8 +311,8 @@ pub(super) fn correct(
     )?;
 
     if let excess @ 1.. = before.saturating_sub(units) {
-        context.pot(ISSUER);
-        let asset = point(context)?;
+        context.pot(ISSUER_ACCOUNT);
+        let asset = point_asset_id(context)?;
         ensure(
             context.holding(&holder, asset).balance >= excess,
             Error::AlreadySpent,
@@ -314,12 +322,12 @@ pub(super) fn correct(
 
         // Only the council may also deduct from the gateways to which the money has moved.
         let moves = if sender == wmall_ledger::council() {
-            MAX_MOVES
+            MAX_SUCCESSOR_HOPS
         } else {
             0
         };
-        let heirs = std::iter::successors(context.get(&HEIRS, &gateway), |heir| {
-            context.get(&HEIRS, heir)
+        let heirs = std::iter::successors(context.get(&SUCCESSOR_GATEWAYS, &gateway), |heir| {
+            context.get(&SUCCESSOR_GATEWAYS, heir)
         });
         let liable = Vec::from_iter([gateway].into_iter().chain(heirs.take(moves)));
         let left = liable.iter().try_fold(excess, |left, gateway| {
@@ -338,7 +346,7 @@ pub(super) fn move_money(
 ) -> Outcome {
     require(
         context,
-        members::member(context, from)?.status == Status::Revoked,
+        members::require_member(context, from)?.status == Status::Revoked,
         "only a revoked gateway's money can be moved",
     )?;
 
@@ -346,10 +354,10 @@ pub(super) fn move_money(
         deduct_attested(context, from, units)? == 0,
         Error::NotAttested,
     )?;
-    context.put(&HEIRS, from, &to);
+    context.put(&SUCCESSOR_GATEWAYS, from, &to);
 
     let mut gateway = active_gateway(context, to)?;
-    gateway.attested = add(gateway.attested, units)?;
+    gateway.attested = add_checked(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
     Ok(())
 }

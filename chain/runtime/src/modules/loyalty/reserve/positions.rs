@@ -1,7 +1,7 @@
 //! Open withdrawals, and the money that gateways owe to the holders of POINT.
 
 use super::Reserve;
-use super::state::{ISSUER, POT};
+use super::state::{BASKET_ACCOUNT, ISSUER_ACCOUNT};
 use super::{Act, GATEWAYS, WITHDRAWALS};
 use crate::framework::positions::PositionCollector;
 use crate::members::MEMBERS;
@@ -11,8 +11,8 @@ use wmall_ledger::{HOLDS, held};
 
 impl Positions for Reserve {
     const ACCOUNTS: &[ModuleAccount] = &[
-        ModuleAccount::booked(POT, "the basket"),
-        ModuleAccount::booked(ISSUER, "the withdrawals"),
+        ModuleAccount::for_recorded_payments(BASKET_ACCOUNT, "the basket"),
+        ModuleAccount::for_recorded_payments(ISSUER_ACCOUNT, "the withdrawals"),
     ];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
@@ -37,9 +37,9 @@ impl Positions for Reserve {
                 withdrawal: withdrawal.id,
             };
             let position = OpenPosition::new(description, hold.terms.asset, hold.terms.units)
-                .outgoing()
-                .closed_by(listing.if_frozen(&withdrawal.holder, cancel.body()))
-                .due(withdrawal.until_ms);
+                .mark_as_outgoing()
+                .with_closing_action(listing.action_if_frozen(&withdrawal.holder, cancel.body()))
+                .with_due_time(withdrawal.until_ms);
             listing.add(withdrawal.holder, held(), position);
         }
         Ok(())
@@ -58,6 +58,8 @@ impl Positions for Reserve {
             .filter(|gateway| gateway.attested > 0);
         let description =
             || message!("Money behind POINT, until holders withdraw it or the council moves it");
-        Ok(gateway.map(|gateway| OpenPosition::new(description(), point, gateway.attested).owed()))
+        Ok(gateway.map(|gateway| {
+            OpenPosition::new(description(), point, gateway.attested).mark_as_debt()
+        }))
     }
 }

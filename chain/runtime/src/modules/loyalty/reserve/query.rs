@@ -1,7 +1,7 @@
 //! Queries of the reserve module.
 
 use super::basket::{Valued, basket, redemption_cost};
-use super::money::{GATEWAYS, Gateway, PAID, WITHDRAWALS, Withdrawal};
+use super::money::{GATEWAYS, Gateway, PAID_WITHDRAWALS, WITHDRAWALS, Withdrawal};
 use super::state::BASKET;
 use crate::exchange::Market;
 use crate::members::{MEMBERS, Role};
@@ -9,7 +9,7 @@ use crate::modules::prelude::*;
 use crate::point::POINT;
 
 /// Maximum number of entries that a filtering query scans.
-const MAX_SEARCHED: usize = 20_000;
+const MAX_SCANNED_ENTRIES: usize = 20_000;
 
 /// The money and points that back POINT.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -88,8 +88,8 @@ pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, 
         .iter()
         .map(|valued| valued.listing.minted)
         .fold(0, u64::saturating_add);
-    let gateways = page(state, &GATEWAYS, 0..=u32::MAX.into(), PAGE)?;
-    let money = all(state, &GATEWAYS)?
+    let gateways = read_page(state, &GATEWAYS, 0..=u32::MAX.into(), PAGE)?;
+    let money = read_all_values(state, &GATEWAYS)?
         .iter()
         .map(|gateway| gateway.attested)
         .fold(0, u64::saturating_add);
@@ -112,7 +112,7 @@ pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, 
 #[doc(hidden)]
 pub fn unreachable_money(state: Reader<'_>) -> Result<Vec<Gateway>, StateError> {
     let mut found = Vec::new();
-    for gateway in page(state, &GATEWAYS, 0..=u32::MAX.into(), MAX_SEARCHED)? {
+    for gateway in read_page(state, &GATEWAYS, 0..=u32::MAX.into(), MAX_SCANNED_ENTRIES)? {
         let can_pay = state
             .get(&MEMBERS, &gateway.account)?
             .is_some_and(|member| member.check_active_as(Role::Gateway).is_ok());
@@ -153,8 +153,17 @@ impl ModuleQuery for Query {
                     return Ok(Response::Withdrawals(Vec::new()));
                 };
 
-                let searched = if holder.is_some() { MAX_SEARCHED } else { PAGE };
-                let mut open = page(state, &WITHDRAWALS, positions(gateway.id, from), searched)?;
+                let searched = if holder.is_some() {
+                    MAX_SCANNED_ENTRIES
+                } else {
+                    PAGE
+                };
+                let mut open = read_page(
+                    state,
+                    &WITHDRAWALS,
+                    group_range_from(gateway.id, from),
+                    searched,
+                )?;
                 open.retain(|withdrawal| holder.is_none_or(|holder| holder == withdrawal.holder));
                 open.truncate(PAGE);
                 Response::Withdrawals(open)
@@ -165,10 +174,13 @@ impl ModuleQuery for Query {
             } => {
                 let gateway = state.get(&MEMBERS, &gateway)?.map_or(0, |member| member.id);
                 let is_open = state
-                    .get(&WITHDRAWALS, &position(gateway, withdrawal.into()))?
+                    .get(&WITHDRAWALS, &position_in_group(gateway, withdrawal.into()))?
                     .is_some();
                 Response::IsReturned(
-                    !is_open && state.get(&PAID, &(gateway, withdrawal))?.is_none(),
+                    !is_open
+                        && state
+                            .get(&PAID_WITHDRAWALS, &(gateway, withdrawal))?
+                            .is_none(),
                 )
             }
             Self::Quote {

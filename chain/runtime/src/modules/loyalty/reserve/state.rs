@@ -6,7 +6,7 @@ use crate::modules::prelude::*;
 pub const BASKET: Table<Position, Listing> = Table::new(RESERVE_MODULE, "basket");
 
 /// The account that holds the deposited points.
-pub(super) const POT: &str = "basket";
+pub(super) const BASKET_ACCOUNT: &str = "basket";
 
 /// One merchant's points in the basket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -30,14 +30,14 @@ pub struct Listing {
 }
 
 /// The account that issues POINT.
-pub(super) const ISSUER: &str = "issuer";
+pub(super) const ISSUER_ACCOUNT: &str = "issuer";
 
 /// Returns the account that holds the points in the basket.
 pub fn basket_account() -> AccountId {
-    pot(RESERVE_MODULE, POT)
+    pot(RESERVE_MODULE, BASKET_ACCOUNT)
 }
 
 /// Returns the account that issues POINT, and through which paid withdrawals pass.
 pub fn withdrawals_account() -> AccountId {
-    pot(RESERVE_MODULE, ISSUER)
+    pot(RESERVE_MODULE, ISSUER_ACCOUNT)
 }

@@ -1,7 +1,7 @@
 //! Actions of the settlement module, and their descriptions.
 
 use crate::modules::prelude::*;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 /// An action of the settlement module. Amounts are in units of POINT, and references are optional.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -56,22 +56,22 @@ impl Action for Act {
                 reference,
             } => say!(
                 "[Pay|Paid] {amount} into the deposit of {merchant}",
-                amount = in_point(units),
+                amount = point_amount_part(units),
                 merchant
             )
-            .reference(reference),
+            .with_reference(reference),
             Self::Withdraw {
                 merchant,
                 units,
                 reference,
             } => {
-                let amount = in_point(units);
+                let amount = point_amount_part(units);
                 say!(
                     "[Withdraw|Withdrew] {amount} from the deposit of {merchant}",
                     amount,
                     merchant
                 )
-                .reference(reference)
+                .with_reference(reference)
             }
             Self::Dispute {
                 merchant,
@@ -92,7 +92,7 @@ impl Action for Act {
                 "[Rule|Ruled] on statement {period} of {merchant}, with a refund of {refund}",
                 period,
                 merchant,
-                refund = in_point(refund)
+                refund = point_amount_part(refund)
             )
             .note("reason", reason),
         }

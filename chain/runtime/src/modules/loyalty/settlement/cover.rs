@@ -4,7 +4,7 @@
 //! amount is the points' *cover*, and it is tracked per holder.
 
 use super::execute::Request;
-use super::liability::{BOUGHT, ESCROWS, Escrow, Lot};
+use super::liability::{BOUGHT_POINTS, ESCROWS, Escrow, Lot};
 use crate::modules::prelude::*;
 use crate::points::MERCHANTS;
 
@@ -23,7 +23,7 @@ fn merchant_if_bought(
     } else {
         None
     };
-    merchant.filter(|merchant| context.get(&BOUGHT, &(*merchant, owner)).is_some())
+    merchant.filter(|merchant| context.get(&BOUGHT_POINTS, &(*merchant, owner)).is_some())
 }
 
 /// Returns the escrows of `owner` that have not expired. The ledger does not report expired holds,
@@ -48,7 +48,7 @@ fn change_escrows(
 
     let mut escrows = open_escrows(context, merchant, owner);
     change(&mut escrows);
-    call(
+    call_module(
         context,
         SETTLEMENT_MODULE,
         &Request::Escrows {
@@ -97,7 +97,7 @@ pub(crate) fn release_cover(
         return Ok(());
     }
 
-    call(
+    call_module(
         context,
         SETTLEMENT_MODULE,
         &Request::Spent {
@@ -120,7 +120,7 @@ pub(crate) fn move_cover(
     points: u64,
 ) -> Outcome {
     merchant_if_bought(context, asset, from).map_or(Ok(()), |merchant| {
-        call(
+        call_module(
             context,
             SETTLEMENT_MODULE,
             &Request::Spent {
@@ -144,7 +144,7 @@ pub(crate) fn add_cover(
         return Ok(());
     }
 
-    call(
+    call_module(
         context,
         SETTLEMENT_MODULE,
         &Request::Bought {
@@ -158,14 +158,14 @@ pub(crate) fn add_cover(
 /// points that `from` no longer owns. Awarded points count as burnt before bought points.
 ///
 /// `left` returns the points that remain in the account and on its cards.
-pub(crate) fn trim_cover(
+pub(crate) fn release_cover_of_burnt_points(
     context: &mut Context<'_, '_>,
     merchant: AccountId,
     from: AccountId,
     burnt: u64,
     left: impl FnOnce(&Context<'_, '_>) -> u64,
 ) -> Outcome {
-    let Some(lot) = context.get(&BOUGHT, &(merchant, from)) else {
+    let Some(lot) = context.get(&BOUGHT_POINTS, &(merchant, from)) else {
         return Ok(());
     };
 
@@ -175,7 +175,7 @@ pub(crate) fn trim_cover(
         .fold(left(context), u64::saturating_add);
     match lot.points.saturating_sub(owned).min(burnt) {
         0 => Ok(()),
-        points => call(
+        points => call_module(
             context,
             SETTLEMENT_MODULE,
             &Request::Spent {

@@ -3,7 +3,7 @@
 use super::error::Error;
 use super::liability::{Escrow, Lot, liability};
 use super::parameters::ARBITRATION;
-use super::periods::{self, Event, NAME, load_deposit, save_deposit, transfer};
+use super::periods::{self, Event, NAME, book_and_transfer, load_deposit, save_deposit};
 use super::sales::Sale;
 use super::state::{
     DEPOSITS, DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position,
@@ -11,13 +11,13 @@ use super::state::{
 use crate::members::{self, Member, Role};
 use crate::modules::prelude::*;
 use crate::payments::MAX_MEMO;
-use crate::point::in_point;
+use crate::point::point_amount_part;
 
 const REASON_RULE: &str = "a reason has 1 to 256 bytes, without control characters";
 
 /// A movement between a merchant's deposit and the sender.
 #[derive(Encode, Decode)]
-pub(crate) struct Posting {
+pub(crate) struct DepositPosting {
     pub(crate) merchant: AccountId,
     pub(crate) kind: LineKind,
     pub(crate) units: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Posting {
 /// A request from another module.
 #[derive(Encode, Decode)]
 pub(super) enum Request {
-    Post(Posting),
+    Post(DepositPosting),
     Sale(Sale),
     Spent {
         merchant: AccountId,
@@ -51,13 +51,13 @@ pub(super) enum Request {
 
 /// Moves POINT between the sender and a merchant's deposit, and adds the movement to the merchant's
 /// open statement. The calling module must be in [`POSTERS`](super::POSTERS).
-pub(crate) fn post(context: &mut Context<'_, '_>, posting: Posting) -> Outcome {
-    call(context, SETTLEMENT_MODULE, &Request::Post(posting))
+pub(crate) fn post_to_deposit(context: &mut Context<'_, '_>, posting: DepositPosting) -> Outcome {
+    call_module(context, SETTLEMENT_MODULE, &Request::Post(posting))
 }
 
 /// Adds a closed order to its merchant's statement. Only the mall may call this.
 pub(crate) fn record_sale(context: &mut Context<'_, '_>, sale: Sale) -> Outcome {
-    call(context, SETTLEMENT_MODULE, &Request::Sale(sale))
+    call_module(context, SETTLEMENT_MODULE, &Request::Sale(sale))
 }
 
 /// Returns the result code that keeps a merchant from creating points at this time, if any.
@@ -77,7 +77,7 @@ pub fn obstacle(merchant: &Member, deposit: Option<&Deposit>, now_ms: u64) -> Op
 }
 
 /// Fails unless the merchant is active, has joined, and has no overdue shortfall.
-pub(crate) fn check_standing(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
+pub(crate) fn check_good_standing(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
     obstacle(
         merchant,
         load_deposit(context, merchant).ok().as_ref(),
@@ -87,7 +87,11 @@ pub(crate) fn check_standing(context: &Context<'_, '_>, merchant: &Member) -> Ou
 }
 
 /// Whether the deposit has no shortfall, and covers the merchant's points.
-pub(crate) fn is_covered(state: &impl StateSource, merchant: &Member, now_ms: u64) -> Read<bool> {
+pub(crate) fn is_deposit_sufficient(
+    state: &impl StateSource,
+    merchant: &Member,
+    now_ms: u64,
+) -> Read<bool> {
     let Some(deposit) = state.entry(&DEPOSITS, &Position(merchant.id.into()))? else {
         return Ok(true);
     };
@@ -96,9 +100,9 @@ pub(crate) fn is_covered(state: &impl StateSource, merchant: &Member, now_ms: u6
         && deposit.open.closing >= liability(state, &merchant.account, now_ms)?.cover)
 }
 
-pub(crate) fn check_covered(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
+pub(crate) fn check_deposit_sufficient(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
     ensure(
-        is_covered(context, merchant, context.time.0)?,
+        is_deposit_sufficient(context, merchant, context.time.0)?,
         Error::DepositOverdue,
     )
 }
@@ -108,11 +112,11 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
         Ok(deposit) => deposit,
         Err(_) => {
             merchant.check_active_as(Role::Merchant)?;
-            let first = periods::join(context, merchant);
+            let first = periods::open_deposit(context, merchant);
             if units < first.required {
                 let reason = format!(
                     "the first deposit must be at least {}",
-                    in_point(&first.required)
+                    point_amount_part(&first.required)
                 );
                 return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
             }
@@ -121,7 +125,7 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
     };
 
     let sender = context.sender;
-    transfer(
+    book_and_transfer(
         context,
         &mut deposit.open,
         LineKind::Deposit,
@@ -135,13 +139,16 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
 pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
     merchant.check_not_frozen(context)?;
     let mut deposit = load_deposit(context, merchant)?;
-    let excess = deposit.excess_over(super::liability::cover(context, merchant)?);
+    let excess = deposit.excess_over(super::liability::required_cover(context, merchant)?);
     if units > excess {
-        let reason = format!("the deposit has an excess of only {}", in_point(&excess));
+        let reason = format!(
+            "the deposit has an excess of only {}",
+            point_amount_part(&excess)
+        );
         return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
     }
 
-    transfer(
+    book_and_transfer(
         context,
         &mut deposit.open,
         LineKind::Withdrawal,
@@ -168,7 +175,7 @@ pub(super) fn dispute(
     period: u32,
     reason: String,
 ) -> Outcome {
-    require(context, is_text(&reason, MAX_MEMO), REASON_RULE)?;
+    require(context, is_valid_text(&reason, MAX_MEMO), REASON_RULE)?;
     let is_open =
         |statement: &Statement| statement.dispute.is_none() && context.time.0 < statement.pay_at_ms;
     let statement = unpaid_statement(context, merchant, period)
@@ -201,9 +208,13 @@ pub(super) fn rule_on_dispute(
     ruling: Ruling,
 ) -> Outcome {
     members::active_member(context, &ruling.arbiter, Role::Arbiter)?;
-    let merchant = members::member(context, merchant)?;
+    let merchant = members::require_member(context, merchant)?;
     ensure(ruling.arbiter != merchant.account, Error::OwnDispute)?;
-    require(context, is_text(&ruling.reason, MAX_MEMO), REASON_RULE)?;
+    require(
+        context,
+        is_valid_text(&ruling.reason, MAX_MEMO),
+        REASON_RULE,
+    )?;
 
     let statement = unpaid_statement(context, &merchant, period)
         .filter(|found| found.dispute.is_some())
@@ -211,11 +222,11 @@ pub(super) fn rule_on_dispute(
     let fee = statement.period.total(LineKind::Fee);
     let rule = format!(
         "a refund cannot exceed the statement's fee of {}",
-        in_point(&fee)
+        point_amount_part(&fee)
     );
     require(context, ruling.refund <= fee, &rule)?;
 
-    periods::pay(
+    periods::pay_statement(
         context,
         &merchant,
         Statement {

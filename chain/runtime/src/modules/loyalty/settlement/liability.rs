@@ -9,24 +9,24 @@ use super::error::Error;
 use super::parameters::{CLAIM, COVER};
 use super::state::{DEPOSITS, LineKind, STATEMENTS, statement_position};
 use crate::exchange::Market;
-use crate::members::{LEFT_MS, MEMBERS, Member};
+use crate::members::{DEPARTURE_TIMES_MS, MEMBERS, Member};
 use crate::modules::prelude::*;
-use crate::points::{PROGRAMS, ProgramTotals, TOTALS};
+use crate::points::{PROGRAM_TOTALS, PROGRAMS, ProgramTotals};
 use crate::reserve::{BASKET, basket_account};
 
 /// The liability at the end of each closed statement, at the statement's position.
 pub const LIABILITIES: Table<Position, Liability> = Table::new(SETTLEMENT_MODULE, "liabilities");
 /// Each merchant's record of bought and sold points.
-const BOOKS: Table<AccountId, LiabilityBook> = Table::new(SETTLEMENT_MODULE, "books");
+const LIABILITY_BOOKS: Table<AccountId, LiabilityBook> = Table::new(SETTLEMENT_MODULE, "books");
 /// The units that each account has bought from each merchant, and has not sold or spent since.
-pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> =
+pub(super) const BOUGHT_POINTS: Table<(AccountId, AccountId), Lot> =
     Table::new(SETTLEMENT_MODULE, "bought");
-/// The points that an account in [`BOUGHT`] has in holds and scheduled transfers.
+/// The points that an account in [`BOUGHT_POINTS`] has in holds and scheduled transfers.
 pub(super) const ESCROWS: Table<(AccountId, AccountId), Vec<Escrow>> =
     Table::new(SETTLEMENT_MODULE, "escrows");
 /// How many closed statements are summed to estimate the POINT that customers paid for points
 /// before protocol 4 (`LiabilityBook::inherited`).
-const INHERITED_PERIODS: u32 = 36;
+const LEGACY_STATEMENTS_TO_SUM: u32 = 36;
 
 /// A hold or a scheduled transfer.
 #[derive(Clone, Copy, PartialEq, Encode, Decode)]
@@ -44,11 +44,11 @@ pub(super) struct Lot {
 
 impl Lot {
     /// Returns up to `points` of the lot, with their proportional share of the price.
-    fn part(self, points: u64) -> Self {
+    fn pro_rata_part(self, points: u64) -> Self {
         let points = points.min(self.points);
         Self {
             points,
-            paid: portion(self.paid, points, self.points),
+            paid: mul_div_floor(self.paid, points, self.points),
         }
     }
 
@@ -63,7 +63,7 @@ impl Lot {
 /// The per-merchant counters from which its liability is computed.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 struct LiabilityBook {
-    /// The sum of the merchant's entries in [`BOUGHT`].
+    /// The sum of the merchant's entries in [`BOUGHT_POINTS`].
     covered: Lot,
     /// The net POINT paid for points before protocol 4, less what was sold and redeemed since. Its buyers are unknown.
     inherited: u64,
@@ -79,7 +79,7 @@ impl LiabilityBook {
     /// Loads a merchant's book. If none is stored, derives `inherited` from the merchant's recent
     /// statements.
     fn load(state: &impl StateSource, merchant: &AccountId) -> Read<Self> {
-        if let Some(book) = state.entry(&BOOKS, merchant)? {
+        if let Some(book) = state.entry(&LIABILITY_BOOKS, merchant)? {
             return Ok(book);
         }
 
@@ -92,7 +92,7 @@ impl LiabilityBook {
                 .map(|deposit| deposit.open),
         );
         let open = periods.first().map_or(0, |open| open.number);
-        for number in open.saturating_sub(INHERITED_PERIODS)..open {
+        for number in open.saturating_sub(LEGACY_STATEMENTS_TO_SUM)..open {
             periods.extend(
                 state
                     .entry(&STATEMENTS, &statement_position(id, number))?
@@ -177,11 +177,11 @@ impl Liability {
 
 /// Returns the end of the claim period, if the merchant has left.
 fn claim_until_ms(state: &impl StateSource, merchant: &AccountId) -> Read<Option<u64>> {
-    let Some(left_ms) = state.entry(&LEFT_MS, merchant)? else {
+    let Some(left_ms) = state.entry(&DEPARTURE_TIMES_MS, merchant)? else {
         return Ok(None);
     };
     let released_ms = state
-        .entry(&TOTALS, merchant)?
+        .entry(&PROGRAM_TOTALS, merchant)?
         .unwrap_or_default()
         .last_release_ms;
     Ok(Some(
@@ -193,7 +193,7 @@ fn claim_until_ms(state: &impl StateSource, merchant: &AccountId) -> Read<Option
 
 /// Whether the merchant has left, and the period in which holders can still sell their points back
 /// has ended. From then on, its deposit has to back only the points in the reserve's basket.
-pub(crate) fn has_wound_down(
+pub(crate) fn has_claim_period_ended(
     state: &impl StateSource,
     merchant: &AccountId,
     now_ms: u64,
@@ -207,7 +207,7 @@ pub(super) fn liability(
     merchant: &AccountId,
     now_ms: u64,
 ) -> Read<Liability> {
-    liability_until(state, merchant, now_ms, claim_until_ms)
+    liability_with_claim_deadline(state, merchant, now_ms, claim_until_ms)
 }
 
 /// Returns what the deposit must cover if the merchant leaves now, or has left.
@@ -218,11 +218,11 @@ pub(super) fn cover_on_leaving(
 ) -> Read<u64> {
     let on_leaving =
         |state: &_, merchant: &_| Ok(claim_until_ms(state, merchant)?.or(Some(u64::MAX)));
-    Ok(liability_until(state, merchant, now_ms, on_leaving)?.cover)
+    Ok(liability_with_claim_deadline(state, merchant, now_ms, on_leaving)?.cover)
 }
 
 /// Like [`liability`], with the end of the claim period that `claim_until_ms` returns.
-fn liability_until<S: StateSource>(
+fn liability_with_claim_deadline<S: StateSource>(
     state: &S,
     merchant: &AccountId,
     now_ms: u64,
@@ -240,7 +240,7 @@ fn liability_until<S: StateSource>(
         totals: before,
         inherited,
     } = LiabilityBook::load(state, merchant)?;
-    let totals = state.entry(&TOTALS, merchant)?.unwrap_or_default();
+    let totals = state.entry(&PROGRAM_TOTALS, merchant)?.unwrap_or_default();
     let awarded = totals.awarded.wrapping_sub(before.awarded);
     let redeemed = totals.redeemed.wrapping_sub(before.redeemed);
     let reversed = totals.reversed.wrapping_sub(before.reversed);
@@ -263,19 +263,22 @@ fn liability_until<S: StateSource>(
         market.price(BPS).proceeds(owed).unwrap_or(u64::MAX)
     });
     let cost = |units| {
-        market
-            .as_ref()
-            .map_or(0, |market| market.debit().cost(units).unwrap_or(u64::MAX))
+        market.as_ref().map_or(0, |market| {
+            market
+                .price_with_merchant_fee()
+                .cost(units)
+                .unwrap_or(u64::MAX)
+        })
     };
 
-    let covered = covered.part(held);
+    let covered = covered.pro_rata_part(held);
     let others = held.saturating_sub(covered.points);
     let bps = if claim_until_ms.is_some() {
         BPS
     } else {
         state.value(&COVER)?
     };
-    let others_cover = cost(portion(others, bps, BPS)).max(inherited.min(cost(others)));
+    let others_cover = cost(mul_div_floor(others, bps, BPS)).max(inherited.min(cost(others)));
     let cover = match claim_until_ms {
         Some(until_ms) if until_ms <= now_ms => minted,
         _ => cost(covered.points)
@@ -305,7 +308,7 @@ fn liability_until<S: StateSource>(
 }
 
 /// Returns what the deposit must keep now for the merchant's points.
-pub(super) fn cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64> {
+pub(super) fn required_cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64> {
     Ok(if context.is_active(Rule::Cover) {
         liability(context, &merchant.account, context.time.0)?.cover
     } else {
@@ -315,16 +318,24 @@ pub(super) fn cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64
 
 /// Returns the POINT in a merchant's deposit that is set aside for buying back points that
 /// customers paid for: their purchase price plus the merchant's fee.
-fn reserved(state: &impl StateSource, market: &Market) -> Read<u64> {
+fn deposit_reserved_for_buyers(state: &impl StateSource, market: &Market) -> Read<u64> {
     let covered = state
-        .entry(&BOOKS, &market.program.merchant)?
+        .entry(&LIABILITY_BOOKS, &market.program.merchant)?
         .unwrap_or_default()
         .covered;
-    Ok(market.with_fee(covered.part(state.supply(market.program.asset)?).paid))
+    Ok(market.with_fee(
+        covered
+            .pro_rata_part(state.supply(market.program.asset)?)
+            .paid,
+    ))
 }
 
 /// Returns the part of a deposit that is not reserved for the buyers of points.
-pub(crate) fn unreserved(state: &impl StateSource, market: &Market, now_ms: u64) -> Read<u64> {
+pub(crate) fn unreserved_deposit(
+    state: &impl StateSource,
+    market: &Market,
+    now_ms: u64,
+) -> Read<u64> {
     let merchant = &market.program.merchant;
     let id = state
         .entry(&MEMBERS, merchant)?
@@ -333,10 +344,10 @@ pub(crate) fn unreserved(state: &impl StateSource, market: &Market, now_ms: u64)
         .entry(&DEPOSITS, &Position(id.into()))?
         .map_or(0, |deposit| deposit.open.closing);
 
-    Ok(if has_wound_down(state, merchant, now_ms)? {
+    Ok(if has_claim_period_ended(state, merchant, now_ms)? {
         balance
     } else {
-        balance.saturating_sub(reserved(state, market)?)
+        balance.saturating_sub(deposit_reserved_for_buyers(state, market)?)
     })
 }
 
@@ -349,19 +360,19 @@ pub(crate) fn fallback_refund(
     value: u64,
 ) -> Outcome<Option<u64>> {
     let own = if context.is_active(Rule::Cover) {
-        context.get(&BOUGHT, &(market.program.merchant, context.sender))
+        context.get(&BOUGHT_POINTS, &(market.program.merchant, context.sender))
     } else {
         None
     };
     let Some(Lot { paid, .. }) = own
         .filter(|own| own.points >= points)
-        .map(|own| own.part(points))
+        .map(|own| own.pro_rata_part(points))
     else {
         return Ok(None);
     };
 
     let gain = market.with_fee(value.saturating_sub(paid));
-    Ok((gain > 0 && gain > unreserved(context, market, context.time.0)?).then_some(paid))
+    Ok((gain > 0 && gain > unreserved_deposit(context, market, context.time.0)?).then_some(paid))
 }
 
 /// Reserves part of the merchant's deposit for points that the sender has bought from the reserve's
@@ -372,14 +383,14 @@ pub(super) fn cover_basket_purchase(
     merchant: &AccountId,
     mut lot: Lot,
 ) -> Outcome {
-    let market = Market::open(context, merchant, false)?;
-    let free = unreserved(context, &market, context.time.0)?;
-    lot = lot.part(portion(
+    let market = Market::load_for_trade(context, merchant, false)?;
+    let free = unreserved_deposit(context, &market, context.time.0)?;
+    lot = lot.pro_rata_part(mul_div_floor(
         lot.points,
         free.min(market.with_fee(lot.paid)),
         market.with_fee(lot.paid),
     ));
-    change_bought(context, merchant, context.sender, lot, u64::saturating_add)
+    update_bought_points(context, merchant, context.sender, lot, u64::saturating_add)
 }
 
 /// Fails if a sale of points has left the deposit's `balance` below the amount reserved for other
@@ -394,18 +405,19 @@ fn check_reserved_funds(
     is_covered: bool,
 ) -> Outcome {
     let now_ms = context.time.0;
-    let min_balance = match has_wound_down(context, merchant, now_ms)? {
+    let min_balance = match has_claim_period_ended(context, merchant, now_ms)? {
         true if context.sender == basket_account() => 0,
         true => liability(context, merchant, now_ms)?.cover,
         false if is_covered => 0,
-        false => Market::read(context, merchant, now_ms)?
-            .map_or(Ok(0), |market| reserved(context, &market))?,
+        false => Market::read(context, merchant, now_ms)?.map_or(Ok(0), |market| {
+            deposit_reserved_for_buyers(context, &market)
+        })?,
     };
     ensure(balance >= min_balance, Error::EmptyDeposit)
 }
 
 /// Adds a lot to an account's bought points, or subtracts it.
-fn change_bought(
+fn update_bought_points(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     account: AccountId,
@@ -414,19 +426,19 @@ fn change_bought(
 ) -> Outcome {
     let key = (*merchant, account);
     let own = context
-        .get(&BOUGHT, &key)
+        .get(&BOUGHT_POINTS, &key)
         .unwrap_or_default()
         .combined_with(lot, combine);
     if own.points == 0 {
         context.delete(&ESCROWS, &key);
-        context.delete(&BOUGHT, &key)
+        context.delete(&BOUGHT_POINTS, &key)
     } else {
-        context.put(&BOUGHT, &key, &own)
+        context.put(&BOUGHT_POINTS, &key, &own)
     }
 
     let book = LiabilityBook::load(context, merchant)?;
     context.put(
-        &BOOKS,
+        &LIABILITY_BOOKS,
         merchant,
         &LiabilityBook {
             covered: book.covered.combined_with(lot, combine),
@@ -446,15 +458,15 @@ pub(super) fn transfer_cover(
     points: u64,
 ) -> Outcome<Lot> {
     let Some(lot) = context
-        .get(&BOUGHT, &(*merchant, from))
-        .map(|own| own.part(points))
+        .get(&BOUGHT_POINTS, &(*merchant, from))
+        .map(|own| own.pro_rata_part(points))
     else {
         return Ok(Lot::default());
     };
 
-    change_bought(context, merchant, from, lot, u64::saturating_sub)?;
+    update_bought_points(context, merchant, from, lot, u64::saturating_sub)?;
     to.map_or(Ok(()), |to| {
-        change_bought(context, merchant, to, lot, u64::saturating_add)
+        update_bought_points(context, merchant, to, lot, u64::saturating_add)
     })
     .map(|()| lot)
 }
@@ -472,7 +484,7 @@ pub(super) fn count_trade(
     if kind == LineKind::PointsBought {
         let book = LiabilityBook::load(context, merchant)?;
         context.put(
-            &BOOKS,
+            &LIABILITY_BOOKS,
             merchant,
             &LiabilityBook {
                 bought: book.bought.saturating_add(points),
@@ -480,13 +492,15 @@ pub(super) fn count_trade(
             },
         );
 
-        let market = Market::open(context, merchant, false)?;
-        if balance < reserved(context, &market)?.saturating_add(market.with_fee(paid)) {
+        let market = Market::load_for_trade(context, merchant, false)?;
+        if balance
+            < deposit_reserved_for_buyers(context, &market)?.saturating_add(market.with_fee(paid))
+        {
             let reason = "the merchant's deposit cannot pay the fees on buying these points and selling them back";
             return Err(context.reject(Error::EmptyDeposit.into(), reason));
         }
 
-        return change_bought(
+        return update_bought_points(
             context,
             merchant,
             context.sender,
@@ -501,7 +515,7 @@ pub(super) fn count_trade(
 
     let book = LiabilityBook::load(context, merchant)?;
     context.put(
-        &BOOKS,
+        &LIABILITY_BOOKS,
         merchant,
         &LiabilityBook {
             sold: book.sold.saturating_add(points),
@@ -514,7 +528,11 @@ pub(super) fn count_trade(
 
 /// Stores the merchant's liability for the period that is closing, and resets the counters for the
 /// next period. Returns the POINT that the deposit must hold for the outstanding points.
-pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u32) -> Outcome<u64> {
+pub(super) fn record_closing_liability(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    period: u32,
+) -> Outcome<u64> {
     if !context.is_active(Rule::Cover) {
         return Ok(0);
     }
@@ -527,10 +545,10 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u3
     let redeemed = Market::read(context, account, context.time.0)?
         .and_then(|market| market.price(BPS).proceeds(closed.redeemed));
     let inherited = inherited.saturating_sub(redeemed.unwrap_or(0));
-    let totals = context.get(&TOTALS, account).unwrap_or_default();
+    let totals = context.get(&PROGRAM_TOTALS, account).unwrap_or_default();
 
     context.put(
-        &BOOKS,
+        &LIABILITY_BOOKS,
         account,
         &LiabilityBook {
             inherited,

@@ -15,17 +15,20 @@ mod state;
 
 pub use self::action::Act;
 pub(crate) use self::cover::{
-    add_cover, begin_escrow, end_escrow, move_cover, release_cover, trim_cover,
+    add_cover, begin_escrow, end_escrow, move_cover, release_cover, release_cover_of_burnt_points,
 };
 use self::error::Error;
 pub use self::execute::obstacle;
 pub(crate) use self::execute::{
-    Posting, check_covered, check_standing, is_covered, post, record_sale,
+    DepositPosting, check_deposit_sufficient, check_good_standing, is_deposit_sufficient,
+    post_to_deposit, record_sale,
 };
 use self::execute::{Request, deposit, dispute, rule_on_dispute, unpaid_statement, withdraw};
-pub(crate) use self::liability::{Escrow, fallback_refund, has_wound_down, unreserved};
+pub(crate) use self::liability::{
+    Escrow, fallback_refund, has_claim_period_ended, unreserved_deposit,
+};
 pub use self::liability::{LIABILITIES, Liability};
-use self::periods::{Due, Event, load_deposit, save_deposit, transfer};
+use self::periods::{Due, Event, book_and_transfer, load_deposit, save_deposit};
 use self::query::Query;
 pub use self::query::overdue;
 pub(crate) use self::sales::Sale;
@@ -35,14 +38,15 @@ pub use self::state::{
     DEPOSITS, Deposit, Line, LineKind, Period, Ruling, STATEMENTS, Statement, Volume,
     deposits_account, statement_position,
 };
-use crate::members::{self, Right, authorize};
+use crate::members::{self, Right, authorize_merchant_or_staff};
 use crate::modules::prelude::*;
 use crate::payments::once_per_reference;
 use crate::point::POINT;
 
 /// The modules that may move POINT into or out of a merchant's deposit, which adds a line to its
 /// statement.
-const POSTERS: &[u16] = &[EXCHANGE_MODULE, RESERVE_MODULE, MALL_MODULE, BILLS_MODULE];
+const MODULES_ALLOWED_TO_POST: &[u16] =
+    &[EXCHANGE_MODULE, RESERVE_MODULE, MALL_MODULE, BILLS_MODULE];
 
 pub(crate) struct Settlement;
 
@@ -67,7 +71,7 @@ impl Module for Settlement {
         let arbiter = context.sender;
         match act {
             Act::Deposit { units: 0, .. } | Act::Withdraw { units: 0, .. } => {
-                require(context, false, AMOUNT_RULE)
+                require(context, false, ZERO_AMOUNT_MESSAGE)
             }
             Act::Deposit {
                 merchant,
@@ -76,7 +80,7 @@ impl Module for Settlement {
             } => once_per_reference(context, &reference, &body, |context| {
                 deposit(
                     context,
-                    &authorize(context, &merchant, Right::Finance)?,
+                    &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                     units,
                 )
             }),
@@ -87,7 +91,7 @@ impl Module for Settlement {
             } => once_per_reference(context, &reference, &body, |context| {
                 withdraw(
                     context,
-                    &authorize(context, &merchant, Right::Finance)?,
+                    &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                     units,
                 )
             }),
@@ -97,7 +101,7 @@ impl Module for Settlement {
                 reason,
             } => dispute(
                 context,
-                &authorize(context, &merchant, Right::Finance)?,
+                &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                 period,
                 reason,
             ),
@@ -122,16 +126,16 @@ impl Module for Settlement {
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
             Due::Close { merchant } => {
-                periods::close(context, &members::member(context, &merchant)?)
+                periods::close_period(context, &members::require_member(context, &merchant)?)
             }
             Due::Pay { merchant, period } => {
-                let merchant = members::member(context, &merchant)?;
+                let merchant = members::require_member(context, &merchant)?;
                 // A dispute may have postponed the payment, or a ruling may have paid the statement
                 // already.
                 let due = unpaid_statement(context, &merchant, period)
                     .filter(|found| found.pay_at_ms <= context.time.0);
                 due.map_or(Ok(()), |statement| {
-                    periods::pay(context, &merchant, statement)
+                    periods::pay_statement(context, &merchant, statement)
                 })
             }
         }
@@ -139,16 +143,20 @@ impl Module for Settlement {
 
     /// Serves [`post`], [`record_sale`] and the calls that update the cover of bought points.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let Posting {
+        let DepositPosting {
             merchant,
             kind,
             units,
             points,
             fee_bps,
-        } = match decoded(request)? {
+        } = match decode_payload(request)? {
             Request::Post(posting) => posting,
             Request::Sale(sale) if caller == MALL_MODULE => {
-                sales::book(context, members::member(context, &sale.merchant)?.id, &sale);
+                sales::record_closed_order(
+                    context,
+                    members::require_member(context, &sale.merchant)?.id,
+                    &sale,
+                );
                 return Ok(());
             }
             Request::Spent {
@@ -189,25 +197,25 @@ impl Module for Settlement {
             }
         };
 
-        if !POSTERS.contains(&caller) || !kind.is_net() || kind == LineKind::Fee {
+        if !MODULES_ALLOWED_TO_POST.contains(&caller) || !kind.is_net() || kind == LineKind::Fee {
             return Err(Fault::Forbidden.into());
         }
 
-        let merchant = members::member(context, &merchant)?;
+        let merchant = members::require_member(context, &merchant)?;
         let sender = context.sender;
         let mut deposit = load_deposit(context, &merchant)?;
-        transfer(context, &mut deposit.open, kind, units, &sender)?;
+        book_and_transfer(context, &mut deposit.open, kind, units, &sender)?;
 
         // Fractions of a unit of fee carry over to the next posting.
         let accrued = u128::from(units)
             .saturating_mul(fee_bps.into())
             .saturating_add(deposit.fee_remainder.into());
-        const WHOLE: u128 = BPS as u128;
-        deposit.open.book(
+        const BPS_PER_UNIT: u128 = BPS as u128;
+        deposit.open.record_movement(
             LineKind::Fee,
-            u64::try_from(accrued / WHOLE).map_err(|_| Code::Overflow)?,
+            u64::try_from(accrued / BPS_PER_UNIT).map_err(|_| Code::Overflow)?,
         )?;
-        deposit.fee_remainder = (accrued % WHOLE) as u64;
+        deposit.fee_remainder = (accrued % BPS_PER_UNIT) as u64;
 
         if context.is_active(Rule::Cover) {
             liability::count_trade(
@@ -231,7 +239,7 @@ impl Module for Settlement {
 
         let mut owed = 0u128;
         for (Position(id), deposit) in state.scan(&DEPOSITS, 0..=u128::MAX, usize::MAX)? {
-            let closed = each(state, &STATEMENTS, positions(id as u32, 0));
+            let closed = iter_values(state, &STATEMENTS, group_range_from(id as u32, 0));
             let closed = closed
                 .map(|read| read.map(|statement| (statement.period, statement.paid.is_none())));
 
@@ -271,11 +279,11 @@ impl Module for Settlement {
             ]));
         }
 
-        let short = all(state, &DEPOSITS)?
+        let short = read_all_values(state, &DEPOSITS)?
             .iter()
             .filter(|deposit| deposit.cover_by_ms.is_some())
             .count();
-        if short != all(state, &SHORTFALLS)?.len() {
+        if short != read_all_values(state, &SHORTFALLS)?.len() {
             return Ok(Some(
                 "the list of shortfalls differs from the deposits".into(),
             ));
@@ -295,7 +303,7 @@ impl Module for Settlement {
             .and_then(|statement| statement.dispute)
             .map(|_| Audience::Governance);
         Ok(state
-            .get(&members::ROSTER, &group_of(at))?
+            .get(&members::MEMBER_ACCOUNTS_BY_ID, &group_of(at))?
             .map(Audience::Account)
             .into_iter()
             .chain(arbiters)
@@ -336,7 +344,7 @@ impl Module for Settlement {
             );
         }
 
-        Ok(count_late(
+        Ok(count_deadlines_past_halfway(
             &deadlines,
             state.value(&parameters::ARBITRATION)?,
             now_ms,

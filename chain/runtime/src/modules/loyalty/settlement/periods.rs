@@ -3,20 +3,20 @@
 use super::error::Error;
 use super::parameters::{DISPUTE, GRACE, MIN_DEPOSIT, PERIOD};
 use super::state::{
-    DEPOSITS, DISPUTES, Deposit, LineKind, POT, Period, RECENT_SHORTFALLS, SHORTFALLS, STATEMENTS,
-    Statement, Volume, statement_position,
+    DEPOSITS, DEPOSITS_ACCOUNT, DISPUTES, Deposit, LineKind, Period, RECENT_SHORTFALLS, SHORTFALLS,
+    STATEMENTS, Statement, Volume, statement_position,
 };
 use super::{liability, sales};
 use crate::members::{Member, Status};
 use crate::modules::prelude::*;
-use crate::point::point;
+use crate::point::point_asset_id;
 use crate::wmall::pay_income;
 
 pub(super) const NAME: &str = "settlement";
 
 /// Caps a period's volume of sold points at this multiple of the current required deposit, when
 /// that volume is used to compute the next required deposit.
-const MAX_TURNOVER: u64 = 4;
+const MAX_VOLUME_TO_DEPOSIT_RATIO: u64 = 4;
 
 /// A scheduled action.
 #[derive(Encode, Decode)]
@@ -68,15 +68,15 @@ pub(super) fn save_deposit(context: &mut Context<'_, '_>, merchant: &Member, mut
 }
 
 /// Books a movement, and transfers it between the deposit and `account`.
-pub(super) fn transfer(
+pub(super) fn book_and_transfer(
     context: &mut Context<'_, '_>,
     period: &mut Period,
     kind: LineKind,
     units: u64,
     account: &AccountId,
 ) -> Outcome {
-    period.book(kind, units)?;
-    let pot = context.pot(POT);
+    period.record_movement(kind, units)?;
+    let pot = context.pot(DEPOSITS_ACCOUNT);
     if units > 0 {
         context.transfer(
             if kind.is_credit() {
@@ -84,7 +84,7 @@ pub(super) fn transfer(
             } else {
                 (&pot, account)
             },
-            point(context)?,
+            point_asset_id(context)?,
             units,
         )?;
     }
@@ -92,7 +92,7 @@ pub(super) fn transfer(
 }
 
 /// Starts the period after `last`, and schedules its end.
-fn begin(context: &mut Context<'_, '_>, merchant: &Member, last: Option<&Period>) -> Period {
+fn begin_period(context: &mut Context<'_, '_>, merchant: &Member, last: Option<&Period>) -> Period {
     let until_ms = deadline_after(context, &PERIOD);
     let opening = last.map_or(0, |last| last.closing);
     context.schedule_system(
@@ -116,9 +116,9 @@ fn begin(context: &mut Context<'_, '_>, merchant: &Member, last: Option<&Period>
 }
 
 /// Returns the empty deposit of a merchant that joins.
-pub(super) fn join(context: &mut Context<'_, '_>, merchant: &Member) -> Deposit {
+pub(super) fn open_deposit(context: &mut Context<'_, '_>, merchant: &Member) -> Deposit {
     let required = merchant.deposit.max(context.parameter(&MIN_DEPOSIT));
-    let open = begin(context, merchant, None);
+    let open = begin_period(context, merchant, None);
     Deposit {
         required,
         cover_by_ms: None,
@@ -131,14 +131,16 @@ pub(super) fn join(context: &mut Context<'_, '_>, merchant: &Member) -> Deposit 
 
 /// Closes the open period as a statement, starts the next period, and recomputes the required
 /// deposit.
-pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome {
+pub(super) fn close_period(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome {
     let mut deposit = load_deposit(context, merchant)?;
     let mut period = Period {
         until_ms: context.time.0,
         ..deposit.open
     };
-    period.lines.extend(sales::take(context, merchant.id));
-    deposit.open = begin(context, merchant, Some(&period));
+    period
+        .lines
+        .extend(sales::take_sales_lines(context, merchant.id));
+    deposit.open = begin_period(context, merchant, Some(&period));
 
     let [_, older, old] = deposit.volumes;
     // The required deposit follows the volume of points sold. Anyone could inflate that volume
@@ -146,7 +148,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     let cap = if deposit.required == 0 {
         u64::MAX
     } else {
-        deposit.required.saturating_mul(MAX_TURNOVER)
+        deposit.required.saturating_mul(MAX_VOLUME_TO_DEPOSIT_RATIO)
     };
     deposit.volumes = [
         older,
@@ -163,9 +165,11 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     } else {
         context.parameter(&MIN_DEPOSIT)
     };
-    deposit.required = mean
-        .max(floor)
-        .max(liability::close(context, merchant, period.number)?);
+    deposit.required = mean.max(floor).max(liability::record_closing_liability(
+        context,
+        merchant,
+        period.number,
+    )?);
     deposit.withheld = deposit.withheld.saturating_add(period.proceeds());
 
     let is_short = period.closing < deposit.required;
@@ -245,14 +249,14 @@ pub(super) fn schedule_payment(
 
 /// Pays a statement. Its fee, less any refund, becomes platform income, and its net goes to the
 /// merchant.
-pub(super) fn pay(
+pub(super) fn pay_statement(
     context: &mut Context<'_, '_>,
     merchant: &Member,
     mut statement: Statement,
 ) -> Outcome {
     let mut deposit = load_deposit(context, merchant)?;
     let period = &statement.period;
-    let pot = context.pot(POT);
+    let pot = context.pot(DEPOSITS_ACCOUNT);
 
     let refund = statement.ruling.as_ref().map_or(0, |ruling| ruling.refund);
     let fee = period
@@ -260,20 +264,22 @@ pub(super) fn pay(
         .checked_sub(refund)
         .ok_or(Code::OutOfBounds)?;
     pay_income(context, &pot, Some(merchant.account), fee)?;
-    crate::growth::count_fee(context, merchant.account, None, fee)?;
-    deposit.open.book(LineKind::Refund, refund)?;
+    crate::growth::reward_fee_payment(context, merchant.account, None, fee)?;
+    deposit.open.record_movement(LineKind::Refund, refund)?;
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
 
     let is_frozen = context.is_active(Rule::Suspensions) && merchant.is_frozen(context);
     let min_balance = if is_frozen {
         u64::MAX
     } else {
-        deposit.required.max(liability::cover(context, merchant)?)
+        deposit
+            .required
+            .max(liability::required_cover(context, merchant)?)
     };
     let payout = period
         .proceeds()
         .min(deposit.open.closing.saturating_sub(min_balance));
-    transfer(
+    book_and_transfer(
         context,
         &mut deposit.open,
         LineKind::Payout,

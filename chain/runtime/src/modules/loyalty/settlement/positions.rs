@@ -2,7 +2,7 @@
 
 use super::Settlement;
 use super::liability::{cover_on_leaving, liability};
-use super::state::POT;
+use super::state::DEPOSITS_ACCOUNT;
 use super::{Act, DEPOSITS, deposits_account};
 use crate::framework::positions::PositionCollector;
 use crate::members::MEMBERS;
@@ -10,7 +10,10 @@ use crate::modules::prelude::*;
 use crate::point::POINT;
 
 impl Positions for Settlement {
-    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(POT, "the deposits")];
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::for_recorded_payments(
+        DEPOSITS_ACCOUNT,
+        "the deposits",
+    )];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         let state = listing.state;
@@ -27,7 +30,7 @@ impl Positions for Settlement {
             };
 
             let mut position = OpenPosition::new(message!("Deposit"), point, deposit.open.closing)
-                .due(deposit.open.until_ms);
+                .with_due_time(deposit.open.until_ms);
             if listing.owner().is_some() {
                 let units =
                     deposit.excess_over(liability(&state, &merchant, listing.now_ms)?.cover);
@@ -36,7 +39,7 @@ impl Positions for Settlement {
                     units,
                     reference: String::new(),
                 };
-                position = position.closed_by((units > 0).then(|| withdraw.body()));
+                position = position.with_closing_action((units > 0).then(|| withdraw.body()));
             }
             listing.add(merchant, deposits_account(), position);
         }
@@ -67,8 +70,8 @@ impl Positions for Settlement {
         };
         Ok((units > 0).then(|| {
             OpenPosition::new(description, point, units)
-                .owed()
-                .closed_by(pay_in.body())
+                .mark_as_debt()
+                .with_closing_action(pay_in.body())
         }))
     }
 }

@@ -14,7 +14,7 @@ use crate::modules::prelude::*;
 ///
 /// Returns [`StateError`] if the state cannot be read.
 pub fn overdue(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateError> {
-    let short = page(state, &SHORTFALLS, 0..=u32::MAX.into(), PAGE)?;
+    let short = read_page(state, &SHORTFALLS, 0..=u32::MAX.into(), PAGE)?;
     Ok(short
         .into_iter()
         .filter(|(_, by)| *by <= now_ms)
@@ -77,10 +77,10 @@ impl ModuleQuery for Query {
             Self::Deposit(merchant) => {
                 Response::Deposit(state.get(&DEPOSITS, &Position(id(&merchant)?.into()))?)
             }
-            Self::Statements { merchant, from } => Response::Statements(page(
+            Self::Statements { merchant, from } => Response::Statements(read_page(
                 state,
                 &STATEMENTS,
-                positions(id(&merchant)?, from.into()),
+                group_range_from(id(&merchant)?, from.into()),
                 PAGE,
             )?),
             Self::Sales(merchant) => Response::Sales(

@@ -21,7 +21,7 @@ pub(crate) struct Sale {
 }
 
 /// Adds a closed order to the sales lines of the member's current period.
-pub(super) fn book(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
+pub(super) fn record_closed_order(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
     use LineKind::{Commissions, MallFee, Proceeds, Returns, Sales};
     let mut lines = context
         .get(&SALES_LINES, &Position(member.into()))
@@ -57,7 +57,7 @@ pub(super) fn book(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
 }
 
 /// Removes and returns the lines of the period that ends.
-pub(super) fn take(context: &mut Context<'_, '_>, member: u32) -> Vec<Line> {
+pub(super) fn take_sales_lines(context: &mut Context<'_, '_>, member: u32) -> Vec<Line> {
     let at = Position(member.into());
     let lines = if context.is_active(Rule::SalesLines) {
         context.get(&SALES_LINES, &at)

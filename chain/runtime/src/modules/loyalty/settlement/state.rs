@@ -16,11 +16,11 @@ pub(super) const SHORTFALLS: Table<Position, (String, u64)> =
 pub(crate) const RECENT_SHORTFALLS: Table<u32, Vec<bool>> =
     Table::new(SETTLEMENT_MODULE, "recent-shortfalls");
 /// The account that holds all deposits, and the fees of unpaid statements.
-pub(super) const POT: &str = "deposits";
+pub(super) const DEPOSITS_ACCOUNT: &str = "deposits";
 
 /// Returns the position in [`STATEMENTS`] of a member's statement for a period.
 pub fn statement_position(member: u32, period: u32) -> Position {
-    position(member, period.into())
+    position_in_group(member, period.into())
 }
 
 /// Why a deposit changed. Later modules append their kinds.
@@ -152,13 +152,13 @@ impl Period {
 
     /// Adds a credit or a debit to the period's lines and closing balance. The caller must transfer
     /// the POINT itself.
-    pub(super) fn book(&mut self, kind: LineKind, units: u64) -> Outcome {
+    pub(super) fn record_movement(&mut self, kind: LineKind, units: u64) -> Outcome {
         if units == 0 {
             return Ok(());
         }
 
         self.closing = if kind.is_credit() {
-            add(self.closing, units)?
+            add_checked(self.closing, units)?
         } else {
             self.closing.checked_sub(units).ok_or(Error::EmptyDeposit)?
         };
@@ -167,8 +167,8 @@ impl Period {
             Some(line) => {
                 *line = Line {
                     kind,
-                    count: add(line.count, 1)?,
-                    units: add(line.units, units)?,
+                    count: add_checked(line.count, 1)?,
+                    units: add_checked(line.units, units)?,
                 }
             }
             None => self.lines.push(Line {
@@ -255,5 +255,5 @@ pub struct Statement {
 
 /// Returns the account that holds all deposits.
 pub fn deposits_account() -> AccountId {
-    pot(SETTLEMENT_MODULE, POT)
+    pot(SETTLEMENT_MODULE, DEPOSITS_ACCOUNT)
 }

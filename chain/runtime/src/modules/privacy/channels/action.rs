@@ -140,7 +140,7 @@ impl Action for Act {
             Self::Follow { peer, .. } => say!("[Follow|Followed] the next validators of chain {peer}", peer),
             Self::Send { peer, to, units, reference, .. } => {
                 say!("[Send|Sent] {units} units to {to} on chain {peer}", units, to, peer)
-                    .reference(reference)
+                    .with_reference(reference)
             }
             Self::Claim { peer, id, .. } => say!("[Claim|Claimed] transfer {id} of chain {peer}", id, peer),
             Self::Settle { id, .. } => say!("[Settle|Settled] transfer {id}", id),

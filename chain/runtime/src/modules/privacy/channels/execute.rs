@@ -6,7 +6,8 @@ use wmall_rbft::{ChainId, Digest, Epoch, ValidatorSet, Zip215};
 use super::action::{Event, NAME, Side};
 use super::error::Error;
 use super::state::{
-    BOUND_OUTBOX, CLAIMED, LINKS, LOCKED, Link, NEXT_ID, OUTBOX, PEER_IDS, PEERS, Peer, Transfer,
+    BOUND_OUTBOX, CLAIMED, LINKS, LOCKED_ACCOUNT, Link, NEXT_ID, OUTBOX, PEER_IDS, PEERS, Peer,
+    Transfer,
 };
 use crate::assets::MAX_DECIMALS;
 use crate::modules::prelude::*;
@@ -16,9 +17,9 @@ const MAX_TIMEOUT_MS: u64 = 30 * DAY_MS;
 /// Work of verifying one validator's signature.
 const SIGNATURE_WORK: u64 = 4096;
 
-pub(super) fn peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer> {
+pub(super) fn load_peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer> {
     context
-        .get(&PEERS, &link(context, chain).peer)
+        .get(&PEERS, &load_link(context, chain).peer)
         .ok_or(Error::UnknownPeer.into())
 }
 
@@ -26,7 +27,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     ensure(context.sender == council(), Code::NotCouncil)?;
 
     let mut peer_ids = context.get(&PEER_IDS, &()).unwrap_or_default();
-    let mut link = link(context, &link(context, &peer.chain).peer);
+    let mut link = load_link(context, &load_link(context, &peer.chain).peer);
     peer.chain = link.peer;
     // An unused bridge may be connected again. It keeps the validators that it already trusts.
     let known = if context.is_active(Rule::BridgeLinks) {
@@ -80,7 +81,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
                 decimals <= MAX_DECIMALS,
                 "an asset has at most 18 decimals",
             )?;
-            let issuer = context.pot(LOCKED);
+            let issuer = context.pot(LOCKED_ACCOUNT);
             peer.asset = context
                 .create_asset(format!("{symbol} voucher"), decimals, issuer)
                 .ok_or(Code::Overflow)?;
@@ -125,7 +126,7 @@ fn verify_checkpoint(
 
     context.charge(SIGNATURE_WORK.saturating_mul(peer.validators.len() as u64));
     let client = LightClient::trusting(
-        ChainId(Digest(link(context, &peer.chain).trusted)),
+        ChainId(Digest(load_link(context, &peer.chain).trusted)),
         checkpoint,
     )
     .map_err(|_| Error::NotCertified)?;
@@ -141,7 +142,7 @@ fn verify_state_proof(
     key: &Key,
     proof: &[u8],
 ) -> Outcome<(Option<Vec<u8>>, u64)> {
-    let (certified, proof): (CertifiedCheckpoint, KeyProof) = decoded(proof)?;
+    let (certified, proof): (CertifiedCheckpoint, KeyProof) = decode_payload(proof)?;
     verify_checkpoint(context, peer, &certified)?;
     let value = proof
         .verify(&certified.checkpoint.state, key)
@@ -149,7 +150,7 @@ fn verify_state_proof(
     Ok((value.map(Vec::from), certified.checkpoint.time.0))
 }
 
-pub(super) fn follow(
+pub(super) fn advance_peer_epoch(
     context: &mut Context<'_, '_>,
     peer: Peer,
     end: CertifiedCheckpoint,
@@ -161,7 +162,7 @@ pub(super) fn follow(
         .next
         .filter(|_| is_end)
         .ok_or(Error::NotCertified)?;
-    let epoch = add(peer.epoch, 1)?;
+    let epoch = add_checked(peer.epoch, 1)?;
     ValidatorSet::new(Epoch(epoch), validators.clone()).map_err(|_| Error::NotCertified)?;
 
     context.put(
@@ -184,7 +185,7 @@ pub(super) fn send(
     timeout_ms: u64,
 ) -> Outcome {
     unpaused_link(context, &peer)?;
-    require(context, units > 0, AMOUNT_RULE)?;
+    require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
     require(
         context,
         (1..=MAX_TIMEOUT_MS).contains(&timeout_ms),
@@ -193,12 +194,12 @@ pub(super) fn send(
     context.check_account(&to)?;
 
     let from = context.sender;
-    let locked = context.pot(LOCKED);
+    let locked = context.pot(LOCKED_ACCOUNT);
     if peer.is_voucher {
         context.burn(&from, peer.asset, units)?;
     } else {
         context.transfer((&from, &locked), peer.asset, units)?;
-        peer.locked = add(peer.locked, units)?;
+        peer.locked = add_checked(peer.locked, units)?;
         context.put(&PEERS, &peer.chain, &peer);
     }
 
@@ -214,7 +215,7 @@ pub(super) fn send(
         deadline_ms,
     };
 
-    context.put(&NEXT_ID, &(), &add(id, 1)?);
+    context.put(&NEXT_ID, &(), &add_checked(id, 1)?);
     context.put(&OUTBOX, &Position(id.into()), &transfer);
     if context.is_active(Rule::BridgeLinks) && !peer.is_voucher {
         context.put(&BOUND_OUTBOX, &Position(id.into()), &(transfer, peer.asset));
@@ -225,7 +226,7 @@ pub(super) fn send(
 
 /// Issues vouchers, or releases locked units.
 fn pay(context: &mut Context<'_, '_>, mut peer: Peer, to: &AccountId, units: u64) -> Outcome {
-    let locked = context.pot(LOCKED);
+    let locked = context.pot(LOCKED_ACCOUNT);
     if peer.is_voucher {
         return Ok(context.issue(to, peer.asset, units)?);
     }
@@ -260,7 +261,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
     };
 
     let is_ours = |transfer: &Transfer| {
-        own_ids(context, &link).contains(&transfer.peer)
+        own_chain_ids(context, &link).contains(&transfer.peer)
             && transfer.is_return != peer.is_voucher
             && transfer.units > 0
     };
@@ -287,8 +288,8 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
     let transfer = context
         .get(&OUTBOX, &Position(id.into()))
         .ok_or(Error::TransferDone)?;
-    let peer = peer(context, &transfer.peer)?;
-    let event = match is_claimed(context, &peer, id, proof)? {
+    let peer = load_peer(context, &transfer.peer)?;
+    let event = match verify_claim_status(context, &peer, id, proof)? {
         (true, _) => Event::Delivered(transfer),
         // Block times never decrease, so no later block of the peer can claim the transfer.
         (false, time) if time > transfer.deadline_ms => {
@@ -306,7 +307,7 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
     Ok(())
 }
 
-fn link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
+fn load_link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
     let stored = if context.is_active(Rule::BridgeLinks) {
         context.get(&LINKS, chain)
     } else {
@@ -316,7 +317,7 @@ fn link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
 }
 
 fn unpaused_link(context: &Context<'_, '_>, peer: &Peer) -> Outcome<Link> {
-    Some(link(context, &peer.chain))
+    Some(load_link(context, &peer.chain))
         .filter(|link| !link.is_paused)
         .ok_or(Error::BridgePaused.into())
 }
@@ -345,13 +346,13 @@ pub(super) fn pause(context: &mut Context<'_, '_>, chain: &[u8; 32], is_paused: 
         context,
         &Link {
             is_paused,
-            ..link(context, &peer(context, chain)?.chain)
+            ..load_link(context, &load_peer(context, chain)?.chain)
         },
     );
     Ok(())
 }
 
-pub(super) fn repoint(
+pub(super) fn repoint_to_successor(
     context: &mut Context<'_, '_>,
     known: Peer,
     trusted: [u8; 32],
@@ -359,7 +360,7 @@ pub(super) fn repoint(
 ) -> Outcome {
     require(
         context,
-        peer(context, &trusted).is_err(),
+        load_peer(context, &trusted).is_err(),
         "the successor is already connected",
     )?;
     require(
@@ -372,7 +373,7 @@ pub(super) fn repoint(
         context,
         &Link {
             trusted,
-            ..link(context, &known.chain)
+            ..load_link(context, &known.chain)
         },
     );
     context.put(
@@ -415,7 +416,7 @@ pub(super) fn inherit_bridges(context: &mut Context<'_, '_>, predecessor: [u8; 3
 }
 
 /// Returns the ids under which a peer may know this chain, oldest first.
-fn own_ids(context: &Context<'_, '_>, link: &Link) -> Vec<[u8; 32]> {
+fn own_chain_ids(context: &Context<'_, '_>, link: &Link) -> Vec<[u8; 32]> {
     let own = context.chain.0.0;
     let earlier = if link.own == own {
         None
@@ -430,17 +431,17 @@ fn own_ids(context: &Context<'_, '_>, link: &Link) -> Vec<[u8; 32]> {
 ///
 /// If this chain has succeeded earlier chains, the peer may have recorded the claim under any of
 /// their ids. `proof` must then hold one proof per id, and the earliest time is returned.
-fn is_claimed(
+fn verify_claim_status(
     context: &mut Context<'_, '_>,
     peer: &Peer,
     id: u64,
     proof: &[u8],
 ) -> Outcome<(bool, u64)> {
-    let ids = own_ids(context, &unpaused_link(context, peer)?);
+    let ids = own_chain_ids(context, &unpaused_link(context, peer)?);
     let proofs: Vec<Vec<u8>> = if ids.len() == 1 {
         vec![proof.into()]
     } else {
-        decoded(proof)?
+        decode_payload(proof)?
     };
     require(
         context,

@@ -16,9 +16,9 @@ use wmall_ledger::{BadGenesis, Genesis, Launch};
 pub use self::action::{Act, Side};
 use self::action::{Event, NAME};
 use self::error::Error;
-use self::execute::{claim, connect, follow, peer, send, settle};
+use self::execute::{advance_peer_epoch, claim, connect, load_peer, send, settle};
 use self::query::{Query, peers};
-use self::state::LOCKED;
+use self::state::LOCKED_ACCOUNT;
 pub use self::state::{BOUND_OUTBOX, CLAIMED, LINKS, Link, OUTBOX, PEERS, Peer, Transfer};
 use crate::framework::module::Sections;
 use crate::modules::prelude::*;
@@ -58,7 +58,7 @@ impl Module for Channels {
         &[&PEERS, &OUTBOX, &CLAIMED, &LINKS, &BOUND_OUTBOX];
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = Event;
     type Query = Query;
     type Positions = Self;
@@ -86,7 +86,11 @@ impl Module for Channels {
             Act::Follow {
                 peer: chain,
                 checkpoint,
-            } => follow(context, peer(context, &chain)?, decoded(&checkpoint)?),
+            } => advance_peer_epoch(
+                context,
+                load_peer(context, &chain)?,
+                decode_payload(&checkpoint)?,
+            ),
             Act::Send {
                 peer: chain,
                 to,
@@ -94,13 +98,13 @@ impl Module for Channels {
                 timeout_ms,
                 ref reference,
             } => once_per_reference(context, reference, &act.body(), |context| {
-                send(context, peer(context, &chain)?, to, units, timeout_ms)
+                send(context, load_peer(context, &chain)?, to, units, timeout_ms)
             }),
             Act::Claim {
                 peer: chain,
                 id,
                 proof,
-            } => claim(context, peer(context, &chain)?, id, &proof),
+            } => claim(context, load_peer(context, &chain)?, id, &proof),
             Act::Pause { .. } | Act::Repoint { .. }
                 if context.sender != wmall_ledger::council() =>
             {
@@ -111,7 +115,12 @@ impl Module for Channels {
                 peer: chain,
                 successor,
                 validators,
-            } => execute::repoint(context, peer(context, &chain)?, successor, validators),
+            } => execute::repoint_to_successor(
+                context,
+                load_peer(context, &chain)?,
+                successor,
+                validators,
+            ),
             Act::Settle { id, proof } => settle(context, id, &proof),
         }
     }
@@ -133,7 +142,7 @@ impl Module for Channels {
         }
 
         match section.name {
-            Some(name) if !is_text(&name, 64) => {
+            Some(name) if !is_valid_text(&name, 64) => {
                 Err(BadGenesis::Section("a name has 1 to 64 bytes".into()))
             }
             _ => Ok(()),
@@ -147,7 +156,7 @@ impl Module for Channels {
                 .iter()
                 .filter(|peer| peer.asset == *asset)
                 .map(|peer| peer.locked));
-            if balance(state, &pot(CHANNELS_MODULE, LOCKED), *asset)? < locked {
+            if balance(state, &pot(CHANNELS_MODULE, LOCKED_ACCOUNT), *asset)? < locked {
                 return Ok(Some(format!(
                     "the locked units of asset {asset} are not covered"
                 )));

@@ -1,13 +1,16 @@
 //! Transfers to other chains that are not settled.
 
 use super::Channels;
-use super::state::LOCKED;
+use super::state::LOCKED_ACCOUNT;
 use super::{OUTBOX, PEERS};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Channels {
-    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(LOCKED, "the bridges")];
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::for_recorded_payments(
+        LOCKED_ACCOUNT,
+        "the bridges",
+    )];
 
     fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
         for (_, transfer) in listing.scan_all(&OUTBOX)? {
@@ -20,7 +23,8 @@ impl Positions for Channels {
                 id = transfer.id,
                 peer = transfer.peer
             );
-            let position = OpenPosition::new(description, peer.asset, transfer.units).outgoing();
+            let position =
+                OpenPosition::new(description, peer.asset, transfer.units).mark_as_outgoing();
             listing.add_unaudited(transfer.from, position);
         }
         Ok(())

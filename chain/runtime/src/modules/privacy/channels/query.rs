@@ -42,7 +42,7 @@ impl ModuleQuery for Query {
         Ok(match self {
             Self::Peers {} => Response::Peers(peers(state)?),
             Self::Outbox { from } => {
-                Response::Outbox(page(state, &OUTBOX, from.into()..=u128::MAX, PAGE)?)
+                Response::Outbox(read_page(state, &OUTBOX, from.into()..=u128::MAX, PAGE)?)
             }
         })
     }

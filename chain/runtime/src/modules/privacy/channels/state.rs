@@ -11,7 +11,7 @@ pub const CLAIMED: Table<([u8; 32], u64), ()> = Table::new(CHANNELS_MODULE, "cla
 pub(super) const PEER_IDS: Table<(), Vec<[u8; 32]>> = Table::new(CHANNELS_MODULE, "peer-ids");
 pub(super) const NEXT_ID: Table<(), u64> = Table::new(CHANNELS_MODULE, "next-id");
 /// The account that holds locked units, and issues vouchers.
-pub(super) const LOCKED: &str = "locked";
+pub(super) const LOCKED_ACCOUNT: &str = "locked";
 
 /// A connected chain.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

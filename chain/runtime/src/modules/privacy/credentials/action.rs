@@ -7,7 +7,7 @@ use super::purposes::Enrol;
 use super::state::{
     Allowance, Issuer, PurposeId, PurposeTerms, WeeklyCertificate, header, messages,
 };
-use crate::framework::proof::Claim;
+use crate::framework::proof::ProofClaim;
 use crate::modules::prelude::*;
 
 /// The module's name, which is the topic of its events.
@@ -129,7 +129,7 @@ impl Action for Act {
                     owner,
                     name
                 )
-                .reference(reference)
+                .with_reference(reference)
             }
             Self::Vote {
                 purpose: PurposeId { owner, name },
@@ -148,7 +148,7 @@ impl Action for Act {
         }
     }
 
-    fn claim(self, chain: &[u8; 32], binding: Binding) -> Option<Claim> {
+    fn claim(self, chain: &[u8; 32], binding: Binding) -> Option<ProofClaim> {
         let Self::Enrol(Enrol {
             purpose,
             issuer,
@@ -164,7 +164,7 @@ impl Action for Act {
 
         let header = header(chain, &issuer);
         let messages = messages(week, disclosed.iter().map(Option::as_ref));
-        Some(Claim::Showing(Showing {
+        Some(ProofClaim::Showing(Showing {
             binding,
             issuer_key,
             header,

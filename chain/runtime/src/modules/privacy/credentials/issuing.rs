@@ -9,17 +9,18 @@ use super::state::{
 };
 use crate::modules::prelude::*;
 
-pub(super) const MAX_TEXT: usize = 64;
+pub(super) const MAX_TEXT_BYTES: usize = 64;
 const MAX_ATTRIBUTES: usize = 8;
 const MAX_CERTIFICATES: usize = 64;
-const MAX_BACKUP: usize = 256;
+const MAX_BACKUP_BYTES: usize = 256;
 /// The execution cost charged for validating an issuer's public key.
-const KEY_WORK: u64 = 64 << 10;
+const KEY_VALIDATION_WORK: u64 = 64 << 10;
 
 /// Whether `texts` are distinct, and each has 1 to 64 bytes.
 pub(super) fn are_valid_names(texts: &[String]) -> bool {
     texts.iter().all(|text| {
-        is_text(text, MAX_TEXT) && texts.iter().filter(|other| *other == text).count() == 1
+        is_valid_text(text, MAX_TEXT_BYTES)
+            && texts.iter().filter(|other| *other == text).count() == 1
     })
 }
 
@@ -43,7 +44,7 @@ pub(super) fn register_issuer(context: &mut Context<'_, '_>, issuer: &Issuer) ->
         "an issuer has 1 to 8 distinct attributes, each of 1 to 64 bytes",
     )?;
 
-    context.charge(KEY_WORK);
+    context.charge(KEY_VALIDATION_WORK);
     require(
         context,
         is_issuer_key(&issuer.key),
@@ -54,7 +55,7 @@ pub(super) fn register_issuer(context: &mut Context<'_, '_>, issuer: &Issuer) ->
     Ok(())
 }
 
-pub(super) fn apply(
+pub(super) fn submit_application(
     context: &mut Context<'_, '_>,
     issuer: AccountId,
     request: Vec<u8>,
@@ -65,7 +66,7 @@ pub(super) fn apply(
         .ok_or(Error::NotCredentialIssuer)?;
     require(
         context,
-        request.len() == REQUEST_BYTES && backup.len() <= MAX_BACKUP,
+        request.len() == REQUEST_BYTES && backup.len() <= MAX_BACKUP_BYTES,
         "the application is malformed",
     )?;
 
@@ -114,7 +115,10 @@ pub(super) fn certify(
         )?;
         let is_plain = new.signature.is_empty() && context.is_active(Rule::PlainCertificates);
         let fits = new.values.len() == issuer.attributes.len()
-            && new.values.iter().all(|value| is_text(value, MAX_TEXT));
+            && new
+                .values
+                .iter()
+                .all(|value| is_valid_text(value, MAX_TEXT_BYTES));
         require(
             context,
             fits && (is_plain || new.signature.len() == SIGNATURE_BYTES),

@@ -15,7 +15,7 @@ pub use self::action::{Act, is_of_session};
 use self::action::{Event, NAME};
 use self::error::Error;
 pub use self::purposes::Enrol;
-pub(crate) use self::purposes::{is_certified, pseudonym};
+pub(crate) use self::purposes::{is_certified, sender_pseudonym};
 use self::query::Query;
 pub use self::state::{
     Allowance, HOLDERS, Holder, ISSUERS, Issuer, PURPOSES, Purpose, PurposeId, PurposeTerms,
@@ -48,9 +48,9 @@ impl Module for Credentials {
                 issuer,
                 request,
                 backup,
-            } => issuing::apply(context, issuer, request, backup),
+            } => issuing::submit_application(context, issuer, request, backup),
             Act::Certify { certificates } => issuing::certify(context, certificates),
-            Act::Open { name, terms } => purposes::open(context, name, terms),
+            Act::Open { name, terms } => purposes::open_purpose(context, name, terms),
             Act::ReturnBudget { name } => {
                 let owner = context.sender;
                 purposes::return_budget(context, &PurposeId { owner, name })

@@ -1,7 +1,7 @@
 //! Opens purposes, and lets their pseudonyms enrol sessions, pay and vote.
 
 use super::error::Error;
-use super::issuing::{MAX_TEXT, are_valid_names};
+use super::issuing::{MAX_TEXT_BYTES, are_valid_names};
 use super::state::{
     Enrolment, HOLDERS, ISSUERS, PLAIN_CERTIFICATES, PSEUDONYMS, PURPOSES, Purpose, PurposeId,
     PurposeTerms, SESSIONS, holder_position, week_of,
@@ -11,11 +11,12 @@ use crate::modules::prelude::*;
 
 const MAX_OPTIONS: usize = 16;
 /// The account that holds the budgets of all purposes.
-pub(super) const BUDGETS: &str = "budgets";
+pub(super) const BUDGETS_ACCOUNT: &str = "budgets";
 /// Identifies the chain on which each purpose's holders enrolled, by how many predecessor chains it
 /// had. Enrolling is refused on any later successor chain. There is no entry for a chain without
 /// predecessors.
-const GENERATIONS: Table<PurposeId, u64> = Table::new(CREDENTIALS_MODULE, "generations");
+const ENROLMENT_CHAIN_GENERATIONS: Table<PurposeId, u64> =
+    Table::new(CREDENTIALS_MODULE, "generations");
 
 /// Shows a credential for a purpose. It repeats the issuer and the attributes, so that the proof can be verified without
 /// the state.
@@ -40,7 +41,11 @@ pub struct Enrol {
     pub proof: Vec<u8>,
 }
 
-pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTerms) -> Outcome {
+pub(super) fn open_purpose(
+    context: &mut Context<'_, '_>,
+    name: String,
+    terms: PurposeTerms,
+) -> Outcome {
     let id = PurposeId {
         owner: context.sender,
         name,
@@ -60,7 +65,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
         .iter()
         .flatten()
         .chain([&id.name])
-        .all(|text| is_text(text, MAX_TEXT));
+        .all(|text| is_valid_text(text, MAX_TEXT_BYTES));
     require(
         context,
         are_values && terms.requires.len() == issuer.attributes.len(),
@@ -88,7 +93,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
             (1..=allowance.budget).contains(&allowance.units),
             "an allowance is between 1 unit and the budget",
         )?;
-        let budgets = context.pot(BUDGETS);
+        let budgets = context.pot(BUDGETS_ACCOUNT);
         context.transfer((&id.owner, &budgets), allowance.asset, allowance.budget)?;
         context.schedule(Time(terms.until_ms), encode(&id));
     }
@@ -108,14 +113,14 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
 /// Returns what is left of a purpose's budget to its owner.
 pub(super) fn return_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Outcome {
     let mut purpose = context.get(&PURPOSES, id).ok_or(Error::PurposeClosed)?;
-    let budgets = context.pot(BUDGETS);
+    let budgets = context.pot(BUDGETS_ACCOUNT);
     if let Some(allowance) = purpose
         .terms
         .allowance
         .as_mut()
         .filter(|allowance| allowance.budget > 0)
     {
-        context.give_back(
+        context.return_to_owner(
             &budgets,
             &id.owner,
             allowance.asset,
@@ -167,13 +172,15 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
         && let Some(all) = context.get(&wmall_ledger::PREDECESSORS, &())
     {
         let generation = all.len() as u64;
-        if purpose.enrolled > 0 && context.get(&GENERATIONS, &id) != Some(generation) {
+        if purpose.enrolled > 0
+            && context.get(&ENROLMENT_CHAIN_GENERATIONS, &id) != Some(generation)
+        {
             return Err(context.reject(
                 Error::PurposeClosed.into(),
                 "holders enrolled on a predecessor of this chain; open a new purpose",
             ));
         }
-        context.put(&GENERATIONS, &id, &generation);
+        context.put(&ENROLMENT_CHAIN_GENERATIONS, &id, &generation);
     }
 
     let at = (id.clone(), pseudonym.clone());
@@ -190,7 +197,7 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
         }
         Some(_) => {}
         None => {
-            purpose.enrolled = add(purpose.enrolled, 1)?;
+            purpose.enrolled = add_checked(purpose.enrolled, 1)?;
             if let Some(allowance) = &mut purpose.terms.allowance
                 && let Some(left) = allowance.budget.checked_sub(allowance.units)
             {
@@ -198,7 +205,7 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
                     context.check_not_frozen(&id.owner, allowance.asset)?;
                 }
 
-                let budgets = context.pot(BUDGETS);
+                let budgets = context.pot(BUDGETS_ACCOUNT);
                 context.transfer((&budgets, &session), allowance.asset, allowance.units)?;
                 allowance.budget = left;
             }
@@ -220,7 +227,10 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
 }
 
 /// Returns the pseudonym that the sender acts for this week.
-fn session(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<(Vec<u8>, Enrolment)> {
+fn load_sender_enrolment(
+    context: &Context<'_, '_>,
+    id: &PurposeId,
+) -> Outcome<(Vec<u8>, Enrolment)> {
     let pseudonym = context
         .get(&SESSIONS, &(id.clone(), context.sender))
         .ok_or(Error::NotEnrolled)?;
@@ -234,9 +244,9 @@ fn session(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<(Vec<u8>, Enrol
 }
 
 /// Returns the sender's pseudonym in an open purpose, if it has enrolled this week.
-pub(crate) fn pseudonym(context: &Context<'_, '_>, id: &PurposeId) -> Option<Vec<u8>> {
+pub(crate) fn sender_pseudonym(context: &Context<'_, '_>, id: &PurposeId) -> Option<Vec<u8>> {
     load_open_purpose(context, id)
-        .and_then(|_| session(context, id))
+        .and_then(|_| load_sender_enrolment(context, id))
         .ok()
         .map(|(pseudonym, _)| pseudonym)
 }
@@ -285,16 +295,16 @@ pub(super) fn pay(
     units: u64,
 ) -> Outcome<Vec<u8>> {
     load_open_purpose(context, id)?;
-    let (pseudonym, _) = session(context, id)?;
+    let (pseudonym, _) = load_sender_enrolment(context, id)?;
     let sender = context.sender;
-    require(context, units > 0, AMOUNT_RULE)?;
+    require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
     context.transfer((&sender, &id.owner), asset, units)?;
     Ok(pseudonym)
 }
 
 pub(super) fn vote(context: &mut Context<'_, '_>, id: &PurposeId, option: u8) -> Outcome {
     let mut purpose = load_open_purpose(context, id)?;
-    let (pseudonym, enrolment) = session(context, id)?;
+    let (pseudonym, enrolment) = load_sender_enrolment(context, id)?;
     ensure(!enrolment.has_voted, Error::AlreadyVoted)?;
     require(
         context,

@@ -26,18 +26,18 @@ pub(super) const PSEUDONYMS: Table<(PurposeId, Vec<u8>), Enrolment> =
 const WEEK_MS: u64 = 7 * DAY_MS;
 /// The time from the preceding Monday to the Unix epoch, which was a Thursday. Adding it makes
 /// weeks start on Monday.
-const SINCE_MONDAY_MS: u64 = 3 * DAY_MS;
+const MONDAY_TO_EPOCH_MS: u64 = 3 * DAY_MS;
 
 /// Returns the number of the week that contains a time. Weeks start on Monday at 00:00 UTC.
 pub fn week_of(time_ms: u64) -> u64 {
-    time_ms.saturating_add(SINCE_MONDAY_MS) / WEEK_MS
+    time_ms.saturating_add(MONDAY_TO_EPOCH_MS) / WEEK_MS
 }
 
 /// Returns the time at which a week ends.
 pub fn end_of_week(week: u64) -> u64 {
     week.saturating_add(1)
         .saturating_mul(WEEK_MS)
-        .saturating_sub(SINCE_MONDAY_MS)
+        .saturating_sub(MONDAY_TO_EPOCH_MS)
 }
 
 /// Returns the header of an issuer's credentials on a chain.

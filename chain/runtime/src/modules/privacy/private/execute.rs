@@ -4,8 +4,12 @@ use super::error::Error;
 use super::state::{COLLECTION_COUNT, COLLECTIONS, Collection, MAX_MEMBERS, READERS};
 use crate::modules::prelude::*;
 
-pub(super) fn create(context: &mut Context<'_, '_>, name: &String, bucket: String) -> Outcome {
-    let is_name = is_text(name, 64)
+pub(super) fn create_collection(
+    context: &mut Context<'_, '_>,
+    name: &String,
+    bucket: String,
+) -> Outcome {
+    let is_name = is_valid_text(name, 64)
         && name
             .bytes()
             .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
@@ -16,7 +20,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, name: &String, bucket: Strin
     )?;
     require(
         context,
-        is_text(&bucket, 63),
+        is_valid_text(&bucket, 63),
         "a bucket's name has 1 to 63 bytes",
     )?;
 
@@ -91,14 +95,14 @@ pub(super) fn set_member(
 }
 
 /// The execution cost charged for validating a reader's encryption key.
-const KEY_WORK: u64 = 4096;
+const KEY_VALIDATION_WORK: u64 = 4096;
 
-pub(super) fn register(
+pub(super) fn register_reader_key(
     context: &mut Context<'_, '_>,
     account: &AccountId,
     key: &[u8; 32],
 ) -> Outcome {
-    context.charge(KEY_WORK);
+    context.charge(KEY_VALIDATION_WORK);
     require(
         context,
         wmall_proofs::is_encryption_key(key),

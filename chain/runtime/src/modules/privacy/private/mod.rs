@@ -9,7 +9,7 @@ mod state;
 
 pub use self::action::Act;
 pub(crate) use self::error::Error;
-use self::execute::{create, register, set_member};
+use self::execute::{create_collection, register_reader_key, set_member};
 use self::query::Query;
 #[doc(hidden)]
 pub use self::query::RecordId;
@@ -30,7 +30,7 @@ impl Module for Private {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&READERS, &COLLECTIONS, &RECORDS];
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = ();
     type Query = Query;
     type Positions = NoPositions;
@@ -41,8 +41,8 @@ impl Module for Private {
         let time_ms = context.time.0;
 
         match act {
-            Act::Register { key } => register(context, &sender, &key)?,
-            Act::Create { collection, bucket } => create(context, &collection, bucket)?,
+            Act::Register { key } => register_reader_key(context, &sender, &key)?,
+            Act::Create { collection, bucket } => create_collection(context, &collection, bucket)?,
             Act::SetMember {
                 collection,
                 account,
@@ -116,7 +116,7 @@ impl Module for Private {
             ..
         } = KeyReplaced::from_request(caller, request)?;
         match context.get(&READERS, &account).and(reader_key) {
-            Some(key) => register(context, &account, &key)?,
+            Some(key) => register_reader_key(context, &account, &key)?,
             None => context.delete(&READERS, &account),
         }
         Ok(())

@@ -27,14 +27,14 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Vec<PrivateRecord>, StateError> {
         let Self::Records { collection, after } = self;
-        let first = after.map_or(position(collection, 0).0, |id| {
+        let first = after.map_or(position_in_group(collection, 0).0, |id| {
             record_position(collection, &id.0).0.saturating_add(1)
         });
-        let last = position(collection, u128::MAX).0;
+        let last = position_in_group(collection, u128::MAX).0;
         if first > last {
             Ok(Vec::new())
         } else {
-            page(state, &RECORDS, first..=last, PAGE)
+            read_page(state, &RECORDS, first..=last, PAGE)
         }
     }
 }

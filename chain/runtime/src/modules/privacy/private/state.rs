@@ -59,7 +59,7 @@ pub fn commitment(
 
 /// Returns a record's key in [`RECORDS`].
 pub fn record_position(collection: u32, id: &[u8; 32]) -> Position {
-    position(
+    position_in_group(
         collection,
         id.first_chunk().copied().map_or(0, u128::from_be_bytes) >> 32,
     )

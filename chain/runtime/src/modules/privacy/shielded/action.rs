@@ -4,7 +4,7 @@ use wmall_proofs::Binding;
 use wmall_proofs::amount::RangeClaim;
 
 use super::state::Output;
-use crate::framework::proof::Claim;
+use crate::framework::proof::ProofClaim;
 use crate::modules::prelude::*;
 
 /// Spends notes of the sender and creates notes, so that `spend + shield = outputs + unshield`.
@@ -69,13 +69,17 @@ impl Act {
 
     /// Decodes a transaction body, or returns `None` if it is not an action of this module.
     pub fn of(body: &Body) -> Option<Self> {
-        act_in(SHIELDED_MODULE, body)
+        decode_module_action(SHIELDED_MODULE, body)
     }
 }
 
 /// Returns the part of a move that a retry must match. Only public values count, because a retry
 /// has different notes and commitments.
-pub(super) fn public_part(asset: AssetId, payee: Option<AccountId>, amounts: (u64, u64)) -> Body {
+pub(super) fn idempotency_body(
+    asset: AssetId,
+    payee: Option<AccountId>,
+    amounts: (u64, u64),
+) -> Body {
     Body {
         module: SHIELDED_MODULE,
         payload: encode(&(asset, payee, amounts)),
@@ -90,7 +94,7 @@ pub fn reference_content(
     payee: Option<AccountId>,
     amounts: (u64, u64),
 ) -> [u8; 32] {
-    crate::payments::content_hash(&public_part(asset, payee, amounts))
+    crate::payments::content_hash(&idempotency_body(asset, payee, amounts))
 }
 
 impl Action for Act {
@@ -133,7 +137,7 @@ impl Action for Act {
                     .iter()
                     .map(|output| message!("a hidden amount to {to}", to = output.owner));
                 let parts = Part::list(public.into_iter().flatten().chain(notes));
-                say!("[Move|Moved] hidden {asset}: {parts}", asset, parts).reference(reference)
+                say!("[Move|Moved] hidden {asset}: {parts}", asset, parts).with_reference(reference)
             }
         }
     }
@@ -146,12 +150,12 @@ impl Action for Act {
         }
     }
 
-    fn claim(self, _: &[u8; 32], binding: Binding) -> Option<Claim> {
+    fn claim(self, _: &[u8; 32], binding: Binding) -> Option<ProofClaim> {
         let Self::Move(action) = self else {
             return None;
         };
         (!action.outputs.is_empty()).then(|| {
-            Claim::Range(RangeClaim {
+            ProofClaim::Range(RangeClaim {
                 binding,
                 commitments: action.commitments(),
                 proof: action.proof,

@@ -6,7 +6,7 @@ use wmall_proofs::amount::{self, MAX_COMMITMENTS};
 use super::action::Move;
 use super::error::Error;
 use super::state::{
-    HiddenNote, MAX_INPUTS, NEXT_ID, NOTES, POOL, POOLS, Pool, SEALED_BYTES, note_position,
+    HiddenNote, MAX_INPUTS, NEXT_ID, NOTES, POOL_ACCOUNT, POOLS, Pool, SEALED_BYTES, note_position,
 };
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -15,9 +15,9 @@ use crate::private::READERS;
 /// Work of adding one commitment.
 const COMMITMENT_WORK: u64 = 1024;
 /// Work of comparing the sums of the inputs and the outputs.
-const BALANCE_WORK: u64 = 8192;
+const BALANCE_CHECK_WORK: u64 = 8192;
 
-pub(super) fn enable(
+pub(super) fn enable_hidden_amounts(
     context: &mut Context<'_, '_>,
     asset: AssetId,
     auditor: Option<AccountId>,
@@ -63,7 +63,7 @@ pub(super) fn enable(
     Ok(())
 }
 
-pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
+pub(super) fn apply_move(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     let &Move {
         asset,
         shield,
@@ -115,7 +115,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     context.charge(
         COMMITMENT_WORK
             .saturating_mul(inputs.len().saturating_add(action.outputs.len()) as u64)
-            .saturating_add(BALANCE_WORK),
+            .saturating_add(BALANCE_CHECK_WORK),
     );
     if !amount::balances(
         (&inputs, shield),
@@ -141,16 +141,16 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
             },
         );
         context.appoint(output.owner);
-        id = add(id, 1)?;
+        id = add_checked(id, 1)?;
     }
     context.put(&NEXT_ID, &(), &id);
 
-    pool.total = add(pool.total, shield)?
+    pool.total = add_checked(pool.total, shield)?
         .checked_sub(unshield)
         .ok_or(Error::PoolEmpty)?;
     context.put(&POOLS, &Position(asset.0.into()), &pool);
 
-    let account = context.pot(POOL);
+    let account = context.pot(POOL_ACCOUNT);
     for (parties, units) in [
         ((&sender, &account), shield),
         ((&account, &sender), unshield),

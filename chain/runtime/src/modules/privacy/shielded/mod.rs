@@ -11,12 +11,12 @@ mod positions;
 mod query;
 mod state;
 
-use self::action::public_part;
+use self::action::idempotency_body;
 pub use self::action::{Act, Move, payee, reference_content};
 use self::error::Error;
-use self::execute::{apply, enable};
+use self::execute::{apply_move, enable_hidden_amounts};
 use self::query::Query;
-use self::state::POOL;
+use self::state::POOL_ACCOUNT;
 pub use self::state::{
     HiddenNote, MAX_INPUTS, NOTES, Output, POOLS, Pool, SEALED_BYTES, note_position,
 };
@@ -35,7 +35,7 @@ impl Module for Shielded {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&POOLS];
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = NoScheduledAction;
     type Event = ();
     type Query = Query;
     type Positions = Self;
@@ -43,23 +43,24 @@ impl Module for Shielded {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Enable { asset, auditor } => enable(context, asset, auditor),
+            Act::Enable { asset, auditor } => enable_hidden_amounts(context, asset, auditor),
             Act::Move(action) => {
                 let payee = payee(
                     &context.sender,
                     action.outputs.first().map(|output| output.owner),
                 );
-                let content = public_part(action.asset, payee, (action.shield, action.unshield));
+                let content =
+                    idempotency_body(action.asset, payee, (action.shield, action.unshield));
                 once_per_reference(context, &action.reference, &content, |context| {
-                    apply(context, &action)
+                    apply_move(context, &action)
                 })
             }
         }
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        for Pool { asset, total, .. } in all(state, &POOLS)? {
-            if balance(state, &pot(SHIELDED_MODULE, POOL), asset)? < total.into() {
+        for Pool { asset, total, .. } in read_all_values(state, &POOLS)? {
+            if balance(state, &pot(SHIELDED_MODULE, POOL_ACCOUNT), asset)? < total.into() {
                 return Ok(Some(format!("the pool of asset {asset} is not covered")));
             }
         }

@@ -1,6 +1,6 @@
 //! Queries of the shielded module.
 
-use super::state::{HiddenNote, NOTES, notes_of};
+use super::state::{HiddenNote, NOTES, note_position_range};
 use crate::modules::prelude::*;
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -25,6 +25,6 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Vec<HiddenNote>, StateError> {
         let Self::Notes { owner, from } = self;
-        page(state, &NOTES, notes_of(&owner, from), PAGE)
+        read_page(state, &NOTES, note_position_range(&owner, from), PAGE)
     }
 }

@@ -15,7 +15,7 @@ pub const MAX_INPUTS: usize = 16;
 /// Length of an encrypted opening: an HPKE key, the amount, the seed and a tag.
 pub const SEALED_BYTES: usize = 32 + 8 + 32 + 16;
 /// The account that holds the shielded units of all assets.
-pub(super) const POOL: &str = "pool";
+pub(super) const POOL_ACCOUNT: &str = "pool";
 
 /// The hidden part of an asset's supply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -66,6 +66,6 @@ pub fn note_position(owner: &AccountId, id: u64) -> Position {
     Position(u128::from_be_bytes(owner.prefix()) >> 64 << 64 | u128::from(id))
 }
 
-pub(super) fn notes_of(owner: &AccountId, from: u64) -> RangeInclusive<u128> {
+pub(super) fn note_position_range(owner: &AccountId, from: u64) -> RangeInclusive<u128> {
     note_position(owner, from).0..=note_position(owner, u64::MAX).0
 }

@@ -74,7 +74,7 @@ fn module_action(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> O
 
 /// Whether the council has handed its powers over to the association of members, so that decisions
 /// need a proposal and a vote. Returns false if no validator responds.
-pub(super) async fn is_handed_over(chain: &ChainClient) -> bool {
+pub(super) async fn has_association_taken_over(chain: &ChainClient) -> bool {
     chain
         .association()
         .await
@@ -92,8 +92,10 @@ pub(super) async fn show(
         return Err(wmall_client::InvalidDraft::NoDecision.into());
     }
 
-    let (examined, needs_proposal) =
-        tokio::join!(examine_decision(chain, decision), is_handed_over(chain));
+    let (examined, needs_proposal) = tokio::join!(
+        examine_decision(chain, decision),
+        has_association_taken_over(chain)
+    );
     let (shown, change) = examined?;
     context.format.print(&shown, |shown| match needs_proposal {
         true => {

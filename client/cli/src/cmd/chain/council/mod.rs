@@ -19,7 +19,7 @@ pub(crate) use self::parameters::AllParameters;
 pub(crate) use self::upgrade::check_upgrade;
 use super::account::{Recipient, SignArgs, load_key_file, parse_key};
 use super::amount::{AmountArgs, AssetArg, AssetLabels};
-use super::draft::check_replaceable;
+use super::draft::check_safe_to_overwrite;
 use crate::cmd::prelude::*;
 
 // The option of the commands that draft a decision.
@@ -131,7 +131,7 @@ pub(crate) enum CouncilCommand {
 ///
 /// Lane 0 is reserved for membership changes and upgrades. Each of those depends on the complete
 /// validator set, so executing one must invalidate the others, which sharing a lane ensures.
-const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
+const ROTATING_DRAFT_LANE_COUNT: u8 = MAX_LANES as u8 - 1;
 
 pub(crate) async fn run(
     context: &Context,
@@ -147,7 +147,7 @@ pub(crate) async fn run(
         } => {
             let joining = add
                 .iter()
-                .map(|file| read_ready(file))
+                .map(|file| read_readiness_statement(file))
                 .collect::<Result<Vec<_>, _>>()?;
             let seats = chain.validators().await?.seats;
             let mut keys: Vec<PublicKey> = seats.iter().map(|seat| seat.key.0).collect();
@@ -167,23 +167,23 @@ pub(crate) async fn run(
             })?;
 
             let body = Act::Membership { keys, joining }.body();
-            let decision = draft(chain, body, 0).await?;
-            check_membership(chain, &decision.unsigned.body, force).await?;
+            let decision = draft_checked_decision(chain, body, 0).await?;
+            check_enough_validators_running(chain, &decision.unsigned.body, force).await?;
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Parameters { set, out, lane } => {
             let (next, act) = AllParameters::with_changes(chain, &set).await?;
             let Some(out) = out else {
                 if !set.is_empty() {
-                    context.confirm("note: this is a preview; --out writes a draft");
+                    context.print_notice("note: this is a preview; --out writes a draft");
                 }
                 return context.format.print(&next, AllParameters::table);
             };
 
             let lane = lane.map_or_else(|| next_lane(context, chain), Ok)?;
-            let decision = draft(chain, act.body(), lane).await?;
+            let decision = draft_checked_decision(chain, act.body(), lane).await?;
             if matches!(act, Act::Parameters(_)) {
-                context.confirm(
+                context.print_notice(
                     "note: a draft sets all parameters, so if two drafts are pending, the one submitted last \
                      overrides the other",
                 );
@@ -192,7 +192,12 @@ pub(crate) async fn run(
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Upgrade { out } => {
-            let decision = draft(chain, upgrade::collect_support(chain).await?.body(), 0).await?;
+            let decision = draft_checked_decision(
+                chain,
+                upgrade::build_upgrade_decision(chain).await?.body(),
+                0,
+            )
+            .await?;
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Permit {
@@ -201,10 +206,10 @@ pub(crate) async fn run(
             out,
         } => {
             let act = Act::Permit {
-                account: account.checked(chain).await?,
+                account: account.checked_account_id(chain).await?,
                 permitted: !revoke,
             };
-            propose(context, chain, act.body(), &out).await
+            draft_and_save_decision(context, chain, act.body(), &out).await
         }
         CouncilCommand::Spend {
             to,
@@ -217,10 +222,10 @@ pub(crate) async fn run(
             let (asset, units) = amount.resolve(chain, &asset.unwrap_or(fee_asset)).await?;
             let act = Act::SpendFees {
                 asset,
-                to: to.checked(chain).await?,
+                to: to.checked_account_id(chain).await?,
                 units,
             };
-            propose(context, chain, act.body(), &out).await
+            draft_and_save_decision(context, chain, act.body(), &out).await
         }
         CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
         CouncilCommand::Sign { sign, force, file } => {
@@ -238,13 +243,13 @@ pub(crate) async fn run(
                 .sign(&key)?;
 
             show(context, chain, &signed).await?;
-            replace(&file, &encode(&signed))
+            replace_file_atomically(&file, &encode(&signed))
         }
     }
 }
 
 /// Drafts a decision in the next nonce lane, and writes it to `out`.
-pub(crate) async fn propose(
+pub(crate) async fn draft_and_save_decision(
     context: &Context,
     chain: &ChainClient,
     body: Body,
@@ -253,7 +258,7 @@ pub(crate) async fn propose(
     save_draft(
         context,
         chain,
-        &draft(chain, body, next_lane(context, chain)?).await?,
+        &draft_checked_decision(chain, body, next_lane(context, chain)?).await?,
         out,
     )
     .await
@@ -283,7 +288,7 @@ pub(crate) fn check_signed(transaction: &Transaction) -> Outcome {
 
 /// Prints how a parameter decision differs from the current parameters. This reveals if it would undo a
 /// decision made since it was drafted.
-pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Outcome {
+pub(crate) async fn print_parameter_changes(chain: &ChainClient, body: &Body) -> Outcome {
     let Some(Act::Parameters(next)) = Act::of(body) else {
         return Ok(());
     };
@@ -304,7 +309,11 @@ pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Out
 }
 
 /// Rejects a membership change that would leave too few running validators. With `force`, only warns.
-pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bool) -> Outcome {
+pub(crate) async fn check_enough_validators_running(
+    chain: &ChainClient,
+    body: &Body,
+    force: bool,
+) -> Outcome {
     let Some(Act::Membership { keys, .. }) = Act::of(body) else {
         return Ok(());
     };
@@ -317,9 +326,10 @@ pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bo
         Some(harm) if force => eprintln!("warning: {harm}"),
         Some(harm) => {
             let hint = "start the new validators as followers first (docs/guides/consortium.md), or use --force";
-            return Err(
-                Failure::refused(format!("this change would halt the chain: {harm}")).hint(hint),
-            );
+            return Err(Failure::refused_as_unsafe(format!(
+                "this change would halt the chain: {harm}"
+            ))
+            .hint(hint));
         }
         None => {}
     }
@@ -337,8 +347,8 @@ pub(crate) async fn write_ready_statement(
     let epoch = Epoch(chain.validators().await?.epoch);
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
 
-    check_replaceable::<Ready>(out)?;
-    replace(
+    check_safe_to_overwrite::<Ready>(out)?;
+    replace_file_atomically(
         out,
         &encode(&Ready::sign(
             &chain.genesis().id(),
@@ -356,11 +366,13 @@ pub(crate) async fn write_ready_statement(
 
 /// Returns the lane after the one that this client used last, or a random one if that is not known.
 fn next_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
-    let file = context.chain_file(chain, "council-lane")?;
+    let file = context.per_chain_file_path(chain, "council-lane")?;
     let last = std::fs::read_to_string(&file)
         .ok()
         .and_then(|text| text.trim().parse().ok());
-    let lane = last.unwrap_or_else(|| wmall_runtime::random::bytes::<1>()[0]) % PARAMETER_LANES + 1;
+    let lane = last.unwrap_or_else(|| wmall_runtime::random::bytes::<1>()[0])
+        % ROTATING_DRAFT_LANE_COUNT
+        + 1;
 
     // Ignore a failure to save the lane, because the configuration's directory may be read-only.
     let _ = std::fs::write(&file, format!("{lane}\n"));
@@ -373,7 +385,7 @@ fn invalid_draft(reason: impl std::fmt::Display) -> Failure {
 }
 
 /// Drafts a decision, and rejects it if it could not execute.
-async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction> {
+async fn draft_checked_decision(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction> {
     let decision = chain.draft_in_lane(body, lane).await?;
     match chain.check_decision(&decision.unsigned).await {
         Err(PlanError::Rejected(why)) if why.code == Code::ChangeDue as u16 => {
@@ -413,9 +425,9 @@ async fn save_draft(
     decision: &Transaction,
     out: &Path,
 ) -> Outcome {
-    check_replaceable::<Transaction>(out)?;
-    replace(out, &encode(decision))?;
-    context.confirm(format!("created {}", out.display()));
+    check_safe_to_overwrite::<Transaction>(out)?;
+    replace_file_atomically(out, &encode(decision))?;
+    context.print_notice(format!("created {}", out.display()));
     show(context, chain, decision).await
 }
 
@@ -424,7 +436,7 @@ fn read_decision(file: &Path) -> Outcome<Transaction> {
         .map_err(|e| Failure::usage(format!("{} is not a decision: {}", file.display(), e.0)))
 }
 
-fn read_ready(file: &Path) -> Outcome<Ready> {
+fn read_readiness_statement(file: &Path) -> Outcome<Ready> {
     let hint = "create the statement with `chain ready`";
     decode(&read(file)?).map_err(|e| {
         Failure::usage(format!(

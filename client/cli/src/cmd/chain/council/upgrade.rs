@@ -4,7 +4,7 @@ use wmall_chain_runtime::council::{Act, Support};
 use wmall_chain_runtime::wmall::faulty;
 use wmall_ledger::{decode, show_key};
 
-use super::decision::is_handed_over;
+use super::decision::has_association_taken_over;
 use crate::cmd::prelude::*;
 
 /// Rejects the upgrade to protocol 4 if an election is open, or will open before the upgrade
@@ -13,7 +13,7 @@ use crate::cmd::prelude::*;
 /// Protocol 4 counts a turnout of zero for an election that began under an earlier protocol, which
 /// voids its votes. A released protocol cannot be changed, so the client guards against this.
 async fn check_no_election(chain: &ChainClient) -> Outcome {
-    if !is_handed_over(chain).await {
+    if !has_association_taken_over(chain).await {
         return Ok(());
     }
     let Some(election) = chain.association().await?.election else {
@@ -39,14 +39,14 @@ async fn check_no_election(chain: &ChainClient) -> Outcome {
     } else {
         return Ok(());
     };
-    Err(Failure::refused(format!(
+    Err(Failure::refused_as_unsafe(format!(
         "an election {when}, and the upgrade to protocol 4 would void its votes"
     ))
     .hint("propose the upgrade after that election has ended"))
 }
 
 /// Returns the decision that activates the next version, if enough validators announce support for it now.
-pub(super) async fn collect_support(chain: &ChainClient) -> Outcome<Act> {
+pub(super) async fn build_upgrade_decision(chain: &ChainClient) -> Outcome<Act> {
     let seats = chain.validators().await?.seats;
     let id = chain.genesis().id();
     let statuses: Vec<_> = chain
@@ -79,7 +79,7 @@ pub(super) async fn collect_support(chain: &ChainClient) -> Outcome<Act> {
     let protocol = current.saturating_add(1);
     let mut support = Vec::new();
     let mut missing_support = Vec::new();
-    let tolerated = if is_handed_over(chain).await {
+    let tolerated = if has_association_taken_over(chain).await {
         faulty(seats.len())
     } else {
         0
@@ -110,7 +110,7 @@ pub(super) async fn collect_support(chain: &ChainClient) -> Outcome<Act> {
         return Ok(Act::Upgrade { protocol, support });
     }
 
-    Err(Failure::refused(format!(
+    Err(Failure::refused_as_unsafe(format!(
         "not every validator supports protocol {protocol}: {}",
         missing_support.join("; ")
     ))
@@ -132,5 +132,5 @@ pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Outcome {
         return Ok(());
     }
 
-    collect_support(chain).await.map(drop)
+    build_upgrade_decision(chain).await.map(drop)
 }

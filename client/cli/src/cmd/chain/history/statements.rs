@@ -126,7 +126,7 @@ pub(crate) async fn statement(
     context.format.print(&statement, |statement| {
         let name = labels.name(asset);
         let height = statement.height;
-        let opening = labels.show(asset, opening);
+        let opening = labels.format_amount(asset, opening);
         let head = format!(
             "{name}, complete as of block {height}; --asset selects another asset\n\
              opening balance: {opening}\n\n"
@@ -138,7 +138,7 @@ pub(crate) async fn statement(
             statement
                 .changes
                 .iter()
-                .map(|change| change.row(|units| labels.show(asset, units))),
+                .map(|change| change.row(|units| labels.format_amount(asset, units))),
         ) + &footer
     })
 }

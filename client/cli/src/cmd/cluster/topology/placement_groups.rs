@@ -41,7 +41,10 @@ pub(crate) struct Group {
     grades: GradesView,
 }
 
-pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Failure> {
+pub(crate) async fn run_placement_group_command(
+    context: &Context,
+    command: PgCommand,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     let (name, wanted, all) = match command {
         PgCommand::Ls { pool, all } => (pool, None, all),

@@ -9,7 +9,7 @@ use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::measurements::Measurements;
 
 /// The start of an attestor's state file. The chain id and the measurements follow.
-const MAGIC: &[u8] = b"wmall attestor 1\n";
+const STATE_FILE_MAGIC: &[u8] = b"wmall attestor 1\n";
 
 /// The daemon behind `wmall node attest`, which samples the store and reports to the chain.
 pub(super) struct Attestor<'a> {
@@ -26,11 +26,11 @@ pub(super) struct Attestor<'a> {
 
 impl Attestor<'_> {
     fn state_file_header(&self) -> Vec<u8> {
-        [MAGIC, &self.chain.genesis().id().0.0].concat()
+        [STATE_FILE_MAGIC, &self.chain.genesis().id().0.0].concat()
     }
 
     fn save(&self) -> Outcome {
-        replace(
+        replace_file_atomically(
             &self.state_file,
             &[self.state_file_header(), encode(&self.measurements)].concat(),
         )
@@ -38,7 +38,7 @@ impl Attestor<'_> {
 
     /// Sends the chain this attestor's figures for the reward period that ended last. Does nothing
     /// if they were already sent, or if that period has no samples.
-    async fn report(&mut self) -> Outcome {
+    async fn report_last_period(&mut self) -> Outcome {
         let overview = self.chain.rewards().await?;
         let own_account = self.key.account();
 
@@ -59,7 +59,7 @@ impl Attestor<'_> {
         let period = self.period.unwrap_or(0).saturating_sub(1);
         let Some(all) = self
             .measurements
-            .figures(period)
+            .node_figures_for_period(period)
             .filter(|_| !overview.reported.contains(&own_account))
         else {
             return Ok(());
@@ -98,15 +98,17 @@ impl Attestor<'_> {
             .planner(&self.key)
             .run(Act::Report { period, nodes }.body())
             .await?;
-        self.context.confirm(format!("reported on period {period}"));
+        self.context
+            .print_notice(format!("reported on period {period}"));
         Ok(())
     }
 
-    async fn sample(&mut self, store: &Client) -> Outcome {
+    async fn sample_store_holdings(&mut self, store: &Client) -> Outcome {
         let Some(period) = self.period else {
             return Ok(());
         };
-        self.measurements.add(period, &store.holdings().await?);
+        self.measurements
+            .add_sample(period, &store.holdings().await?);
         self.save()
     }
 
@@ -128,8 +130,8 @@ impl Attestor<'_> {
 
         loop {
             for (what, done) in [
-                ("report", self.report().await),
-                ("sample the store", self.sample(&store).await),
+                ("report", self.report_last_period().await),
+                ("sample the store", self.sample_store_holdings(&store).await),
             ] {
                 if let Err(failure) = done {
                     tracing::warn!(why = failure.reason(), "cannot {what}; trying again");

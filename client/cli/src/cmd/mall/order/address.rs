@@ -15,7 +15,10 @@ pub(crate) struct DeliveryAddress {
 }
 
 /// Loads the key that signs in to the mailbox service, if `--mailbox` is given.
-pub(super) fn mailbox_login(mailbox: MailboxArgs, key: Option<&Path>) -> Outcome<MailboxLogin> {
+pub(super) fn load_mailbox_login(
+    mailbox: MailboxArgs,
+    key: Option<&Path>,
+) -> Outcome<MailboxLogin> {
     let key =
         key.ok_or_else(|| Failure::usage("the mailbox needs a key to sign in").hint("pass --key"));
     mailbox
@@ -76,7 +79,7 @@ pub(super) async fn forget_address(
 ) -> Outcome {
     let order = chain.mall_order(id).await?.order;
     if order.awaits_shipping() {
-        return Err(Failure::refused(format!(
+        return Err(Failure::refused_as_unsafe(format!(
             "order {id} is not shipped, so the merchant still needs its address"
         ))
         .hint("ship, reject or cancel the order first"));
@@ -96,7 +99,7 @@ pub(super) async fn forget_address(
         None => false,
     };
 
-    context.confirm(format!(
+    context.print_notice(format!(
         "the address of order {id} {}",
         if was_stored {
             "is deleted"

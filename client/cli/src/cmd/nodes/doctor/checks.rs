@@ -7,17 +7,17 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_proto::network::Link;
 
-use crate::output::bytes;
+use crate::output::format_bytes;
 
 /// Open-file limit that a data node with a few disks needs.
 const MIN_OPEN_FILES: u64 = 65_536;
 /// Socket buffer size that the kernel should allow, in bytes.
-const MIN_SOCKET_BUFFER: u64 = 8 << 20;
+const MIN_SOCKET_BUFFER_BYTES: u64 = 8 << 20;
 /// Sync latency above which the disk slows down every upload.
-const SLOW_SYNC: Duration = Duration::from_millis(20);
+const SLOW_SYNC_THRESHOLD: Duration = Duration::from_millis(20);
 /// No real disk syncs faster than this. If a sync takes less time, the data only reached a cache or
 /// memory.
-const IMPOSSIBLE_SYNC: Duration = Duration::from_micros(5);
+const MIN_PLAUSIBLE_SYNC_LATENCY: Duration = Duration::from_micros(5);
 const MIN_FREE_BYTES: u64 = 20 << 30;
 const MAX_CLOCK_SKEW_MS: u64 = 1_000;
 const MIN_CERTIFICATE_VALIDITY: Duration = Duration::from_secs(86_400);
@@ -33,7 +33,7 @@ const UNSUITABLE_FILE_SYSTEMS: [(u64, &str); 4] = [
 pub(super) struct MachineFacts {
     pub(super) has_avx2: bool,
     /// Hard limit on open files, or `None` if unlimited.
-    pub(super) open_files: Option<u64>,
+    pub(super) open_file_limit: Option<u64>,
     pub(super) receive_buffer: Option<u64>,
     pub(super) send_buffer: Option<u64>,
     pub(super) is_clock_synchronized: Option<bool>,
@@ -42,7 +42,7 @@ pub(super) struct MachineFacts {
     pub(super) ports: Vec<(String, bool)>,
     /// Remaining validity of the node's certificate. `None` if no node was given or the node has no
     /// certificate.
-    pub(super) certificate: Option<Result<Duration, String>>,
+    pub(super) certificate_validity: Option<Result<Duration, String>>,
     /// Facts about the cluster, or `None` without a client configuration.
     pub(super) cluster: Option<Result<ClusterFacts, String>>,
 }
@@ -62,7 +62,7 @@ pub(super) struct ClusterFacts {
     /// Absolute difference between the local clock and the cluster's, in milliseconds.
     pub(super) clock_skew_ms: u64,
     /// Remaining validity of the user's certificate.
-    pub(super) certificate: Duration,
+    pub(super) certificate_validity: Duration,
     /// Distinct versions that the cluster's nodes run.
     pub(super) releases: BTreeSet<String>,
 }
@@ -100,7 +100,7 @@ pub(crate) struct Check {
 }
 
 /// Builds a `Check`, keeping `advice` only if the check did not pass.
-fn check(what: &'static str, verdict: Verdict, found: String, advice: &'static str) -> Check {
+fn new_check(what: &'static str, verdict: Verdict, found: String, advice: &'static str) -> Check {
     Check {
         what,
         verdict,
@@ -109,7 +109,7 @@ fn check(what: &'static str, verdict: Verdict, found: String, advice: &'static s
     }
 }
 
-const fn poor_if(is_poor: bool) -> Verdict {
+const fn poor_verdict_if(is_poor: bool) -> Verdict {
     if is_poor {
         Verdict::Poor
     } else {
@@ -132,20 +132,20 @@ pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
         }
     };
 
-    check(
+    new_check(
         "link",
-        poor_if(is_poor),
+        poor_verdict_if(is_poor),
         format!("{from} to {to}: {found}"),
         advice,
     )
 }
 
 /// Runs every check against the gathered facts.
-pub(super) fn evaluate(facts: &MachineFacts) -> Vec<Check> {
+pub(super) fn evaluate_machine(facts: &MachineFacts) -> Vec<Check> {
     let mut checks = vec![
-        check(
+        new_check(
             "processor",
-            poor_if(!facts.has_avx2),
+            poor_verdict_if(!facts.has_avx2),
             (if facts.has_avx2 {
                 "has AVX2"
             } else {
@@ -154,11 +154,15 @@ pub(super) fn evaluate(facts: &MachineFacts) -> Vec<Check> {
             .into(),
             "use another machine, or pass the host's CPU features through to the virtual machine",
         ),
-        check(
+        new_check(
             "open files",
-            poor_if(facts.open_files.is_some_and(|limit| limit < MIN_OPEN_FILES)),
+            poor_verdict_if(
+                facts
+                    .open_file_limit
+                    .is_some_and(|limit| limit < MIN_OPEN_FILES),
+            ),
             facts
-                .open_files
+                .open_file_limit
                 .map_or_else(|| "no limit".into(), |limit| limit.to_string()),
             "set `LimitNOFILE=1048576` in the systemd unit, or run `ulimit -Hn 1048576`",
         ),
@@ -178,11 +182,11 @@ pub(super) fn evaluate(facts: &MachineFacts) -> Vec<Check> {
     ] {
         let found = granted.map_or_else(
             || "unknown".into(),
-            |granted| format!("up to {}", bytes(granted)),
+            |granted| format!("up to {}", format_bytes(granted)),
         );
-        checks.push(check(
+        checks.push(new_check(
             what,
-            poor_if(granted.is_some_and(|g| g < MIN_SOCKET_BUFFER)),
+            poor_verdict_if(granted.is_some_and(|g| g < MIN_SOCKET_BUFFER_BYTES)),
             found,
             advice,
         ));
@@ -194,9 +198,9 @@ pub(super) fn evaluate(facts: &MachineFacts) -> Vec<Check> {
         None => "unknown",
     };
     let advice = "timedatectl set-ntp true";
-    checks.push(check(
+    checks.push(new_check(
         "clock",
-        poor_if(facts.is_clock_synchronized == Some(false)),
+        poor_verdict_if(facts.is_clock_synchronized == Some(false)),
         clock.into(),
         advice,
     ));
@@ -211,9 +215,9 @@ pub(super) fn evaluate(facts: &MachineFacts) -> Vec<Check> {
                 "in use, or not a local address"
             }
         );
-        check(
+        new_check(
             "port",
-            poor_if(!is_free),
+            poor_verdict_if(!is_free),
             found,
             "unless the node itself is running, find the process with `ss -lnptu`",
         )
@@ -225,20 +229,25 @@ pub(super) fn evaluate(facts: &MachineFacts) -> Vec<Check> {
             *left,
             "check the node's log: it should renew the certificate automatically",
         ),
-        Err(why) => check(
+        Err(why) => new_check(
             "node's certificate",
             Verdict::Wrong,
             why.clone(),
             "get a new certificate with a join token: `init --join`",
         ),
     };
-    checks.extend(facts.certificate.as_ref().map(check_node_certificate));
+    checks.extend(
+        facts
+            .certificate_validity
+            .as_ref()
+            .map(check_node_certificate),
+    );
 
     match &facts.cluster {
         Some(cluster) => checks.extend(evaluate_cluster(cluster)),
         None => {
             let found = "not checked: pass a client configuration with `--config`";
-            checks.push(check("cluster", Verdict::Fine, found.into(), ""));
+            checks.push(new_check("cluster", Verdict::Fine, found.into(), ""));
         }
     }
 
@@ -247,9 +256,9 @@ pub(super) fn evaluate(facts: &MachineFacts) -> Vec<Check> {
 
 fn evaluate_certificate(what: &'static str, remaining: Duration, advice: &'static str) -> Check {
     let found = format!("valid for {} days", remaining.as_secs() / 86_400);
-    check(
+    new_check(
         what,
-        poor_if(remaining < MIN_CERTIFICATE_VALIDITY),
+        poor_verdict_if(remaining < MIN_CERTIFICATE_VALIDITY),
         found,
         advice,
     )
@@ -262,12 +271,12 @@ fn evaluate_disk(disk: &DiskFacts) -> [Check; 3] {
         .map(|(_, name)| *name);
     let file_system = unfit.map_or_else(|| "is suitable".into(), |name| format!("is {name}"));
     let sync = match disk.sync_latency {
-        took if took < IMPOSSIBLE_SYNC => Verdict::Wrong,
-        took => poor_if(took > SLOW_SYNC),
+        took if took < MIN_PLAUSIBLE_SYNC_LATENCY => Verdict::Wrong,
+        took => poor_verdict_if(took > SLOW_SYNC_THRESHOLD),
     };
 
     [
-        check(
+        new_check(
             "file system",
             if unfit.is_some() {
                 Verdict::Wrong
@@ -277,17 +286,21 @@ fn evaluate_disk(disk: &DiskFacts) -> [Check; 3] {
             file_system,
             "put the directory on a local disk with ext4 or XFS",
         ),
-        check(
+        new_check(
             "durable writes",
             sync,
             format!("{:.2} ms for 4 KiB", disk.sync_latency.as_secs_f64() * 1e3),
             "check `smartctl -a` and `iostat -x 1`; a near-zero time means that the disk does not really \
              sync",
         ),
-        check(
+        new_check(
             "room",
-            poor_if(disk.free < MIN_FREE_BYTES),
-            format!("{} of {} free", bytes(disk.free), bytes(disk.size)),
+            poor_verdict_if(disk.free < MIN_FREE_BYTES),
+            format!(
+                "{} of {} free",
+                format_bytes(disk.free),
+                format_bytes(disk.size)
+            ),
             "free up space, or use another volume",
         ),
     ]
@@ -296,14 +309,14 @@ fn evaluate_disk(disk: &DiskFacts) -> [Check; 3] {
 fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
     let ClusterFacts {
         clock_skew_ms: off_ms,
-        certificate,
+        certificate_validity: certificate,
         releases,
     } = match cluster {
         Ok(facts) => facts,
         Err(why) => {
             let advice =
                 "run `wmall status`, and check that UDP traffic reaches the metadata nodes";
-            return vec![check("cluster", Verdict::Wrong, why.clone(), advice)];
+            return vec![new_check("cluster", Verdict::Wrong, why.clone(), advice)];
         }
     };
 
@@ -315,10 +328,10 @@ fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
         .collect();
 
     vec![
-        check("cluster", Verdict::Fine, "answers".into(), ""),
-        check(
+        new_check("cluster", Verdict::Fine, "answers".into(), ""),
+        new_check(
             "version",
-            poor_if(!others.is_empty()),
+            poor_verdict_if(!others.is_empty()),
             if others.is_empty() {
                 own.into()
             } else {
@@ -326,9 +339,9 @@ fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
             },
             "install the cluster's version, or continue the upgrade: `wmall upgrade status`",
         ),
-        check(
+        new_check(
             "clock by the cluster's",
-            poor_if(*off_ms > MAX_CLOCK_SKEW_MS),
+            poor_verdict_if(*off_ms > MAX_CLOCK_SKEW_MS),
             format!("{off_ms} ms off the cluster's clock"),
             "timedatectl set-ntp true",
         ),
@@ -347,9 +360,9 @@ mod tests {
     fn healthy_machine() -> MachineFacts {
         MachineFacts {
             has_avx2: true,
-            open_files: Some(1 << 20),
-            receive_buffer: Some(MIN_SOCKET_BUFFER),
-            send_buffer: Some(MIN_SOCKET_BUFFER),
+            open_file_limit: Some(1 << 20),
+            receive_buffer: Some(MIN_SOCKET_BUFFER_BYTES),
+            send_buffer: Some(MIN_SOCKET_BUFFER_BYTES),
             is_clock_synchronized: Some(true),
             disk: DiskFacts {
                 sync_latency: Duration::from_millis(1),
@@ -358,7 +371,7 @@ mod tests {
                 fs_type: 0xef53,
             },
             ports: vec![("127.0.0.1:7400".into(), true)],
-            certificate: None,
+            certificate_validity: None,
             cluster: Some(Ok(cluster(env!("CARGO_PKG_VERSION")))),
         }
     }
@@ -367,7 +380,7 @@ mod tests {
         let releases = BTreeSet::from([version.to_string()]);
         ClusterFacts {
             clock_skew_ms: 3,
-            certificate: Duration::from_secs(86_400 * 20),
+            certificate_validity: Duration::from_secs(86_400 * 20),
             releases,
         }
     }
@@ -376,7 +389,7 @@ mod tests {
     fn failed_checks(change: impl FnOnce(&mut MachineFacts)) -> Vec<(&'static str, Verdict)> {
         let mut facts = healthy_machine();
         change(&mut facts);
-        let checks = evaluate(&facts)
+        let checks = evaluate_machine(&facts)
             .into_iter()
             .filter(|check| check.verdict > Verdict::Fine);
         checks.map(|check| (check.what, check.verdict)).collect()
@@ -398,7 +411,7 @@ mod tests {
             [("processor", Verdict::Poor)]
         );
         assert_eq!(
-            failed_checks(|f| f.open_files = Some(1024)),
+            failed_checks(|f| f.open_file_limit = Some(1024)),
             [("open files", Verdict::Poor)]
         );
         assert_eq!(
@@ -428,7 +441,8 @@ mod tests {
             failed_checks(|f| f.ports[0].1 = false),
             [("port", Verdict::Poor)]
         );
-        let with_certificate = |certificate| failed_checks(|f| f.certificate = Some(certificate));
+        let with_certificate =
+            |certificate| failed_checks(|f| f.certificate_validity = Some(certificate));
         assert_eq!(
             with_certificate(Ok(Duration::from_secs(60))),
             [("node's certificate", Verdict::Poor)]

@@ -15,16 +15,16 @@ use wmall_runtime::clock::now_ms;
 use wmall_runtime::volume;
 use wmall_transport::Identity;
 
-use crate::cmd::cluster::health::{chain_network, store_network};
+use crate::cmd::cluster::health::{chain_network_status, store_network_status};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::table;
-use checks::{ClusterFacts, DiskFacts, MachineFacts, Verdict, evaluate, evaluate_link};
+use checks::{ClusterFacts, DiskFacts, MachineFacts, Verdict, evaluate_link, evaluate_machine};
 
 pub(crate) use self::checks::Check;
 
 /// Number of test writes that measure the disk, and the size of each in bytes.
-const PROBE_WRITES: usize = 32;
+const PROBE_WRITE_COUNT: usize = 32;
 const PROBE_WRITE_BYTES: usize = 4096;
 /// Timeout for external tools such as `timedatectl`.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,26 +58,28 @@ pub(crate) async fn run(context: &Context, dir: &Path, node: Option<&Path>) -> R
     };
     let facts = MachineFacts {
         has_avx2: has_avx2(),
-        open_files: getrlimit(Resource::Nofile).maximum,
+        open_file_limit: getrlimit(Resource::Nofile).maximum,
         receive_buffer: sysctl("rmem_max"),
         send_buffer: sysctl("wmem_max"),
         is_clock_synchronized: is_clock_synchronized().await,
         disk,
         ports: node.map(probe_ports).transpose()?.unwrap_or_default(),
-        certificate: node.and_then(node_certificate_validity),
+        certificate_validity: node.and_then(node_certificate_validity),
         cluster: probe_cluster(context).await,
     };
 
-    let mut checks = evaluate(&facts);
+    let mut checks = evaluate_machine(&facts);
     let is_connected = matches!(facts.cluster, Some(Ok(_)));
     checks.extend(
-        links(context, is_connected)
+        fetch_network_links(context, is_connected)
             .await?
             .iter()
             .map(evaluate_link),
     );
 
-    context.format.print(&checks, |checks| describe(checks))?;
+    context
+        .format
+        .print(&checks, |checks| checks_table(checks))?;
     let problem_count = checks
         .iter()
         .filter(|check| check.verdict > Verdict::Fine)
@@ -92,7 +94,7 @@ pub(crate) async fn run(context: &Context, dir: &Path, node: Option<&Path>) -> R
 
 /// Returns the network links to check: from this machine to each metadata node, between the store's
 /// sites, and between the chain's sites. The first two kinds are left out if `has_store` is false.
-async fn links(context: &Context, has_store: bool) -> Result<Vec<Link>, Failure> {
+async fn fetch_network_links(context: &Context, has_store: bool) -> Result<Vec<Link>, Failure> {
     let mut links = Vec::new();
     if has_store {
         let store = context.connect().await?;
@@ -104,13 +106,13 @@ async fn links(context: &Context, has_store: bool) -> Result<Vec<Link>, Failure>
             });
         }
 
-        let network = store_network(&store, &store.status().await?).await?;
+        let network = store_network_status(&store, &store.status().await?).await?;
         links.extend(network.between_sites().into_iter().cloned());
         store.close().await;
     }
 
     links.extend(
-        chain_network(context)
+        chain_network_status(context)
             .await
             .between_sites()
             .into_iter()
@@ -119,7 +121,7 @@ async fn links(context: &Context, has_store: bool) -> Result<Vec<Link>, Failure>
     Ok(links)
 }
 
-fn describe(checks: &[Check]) -> String {
+fn checks_table(checks: &[Check]) -> String {
     let row = |check: &Check| {
         vec![
             check.verdict.as_str().to_string(),
@@ -146,8 +148,8 @@ fn has_avx2() -> bool {
 fn measure_disk(dir: &Path) -> std::io::Result<DiskFacts> {
     let path = dir.join(PROBE_FILE);
     let times = File::create(&path).and_then(|file| {
-        let mut times = Vec::with_capacity(PROBE_WRITES);
-        for number in 0..PROBE_WRITES {
+        let mut times = Vec::with_capacity(PROBE_WRITE_COUNT);
+        for number in 0..PROBE_WRITE_COUNT {
             let started = Instant::now();
             file.write_all_at(
                 &[number as u8; PROBE_WRITE_BYTES],
@@ -170,7 +172,7 @@ fn measure_disk(dir: &Path) -> std::io::Result<DiskFacts> {
     let size = volume::size(dir)?;
     let kind = rustix::fs::statfs(dir)?.f_type as u64;
     Ok(DiskFacts {
-        sync_latency: times[PROBE_WRITES / 2],
+        sync_latency: times[PROBE_WRITE_COUNT / 2],
         free,
         size,
         fs_type: kind,
@@ -281,7 +283,7 @@ async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>
         let releases = releases.map(|release| release.version.clone()).collect();
         ClusterFacts {
             clock_skew_ms: off_ms,
-            certificate,
+            certificate_validity: certificate,
             releases,
         }
     });

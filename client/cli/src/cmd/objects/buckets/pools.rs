@@ -4,7 +4,7 @@ use clap::Subcommand;
 use wmall_proto::{PoolName, Scheme};
 
 use crate::cmd::context::Context;
-use crate::cmd::parse::parse_groups;
+use crate::cmd::parse::parse_pg_count_log2;
 use crate::exit::Failure;
 use crate::output::table;
 
@@ -18,7 +18,7 @@ pub(crate) enum PoolCommand {
         #[arg(long)]
         scheme: Scheme,
         /// Number of placement groups, a power of two up to 65536.
-        #[arg(long, value_parser = parse_groups, default_value = "1024", value_name = "N")]
+        #[arg(long, value_parser = parse_pg_count_log2, default_value = "1024", value_name = "N")]
         pgs: u8,
     },
     /// List the pools.
@@ -30,20 +30,23 @@ pub(crate) enum PoolCommand {
     },
 }
 
-pub(crate) async fn pool(context: &Context, command: PoolCommand) -> Result<(), Failure> {
+pub(crate) async fn run_pool_command(
+    context: &Context,
+    command: PoolCommand,
+) -> Result<(), Failure> {
     match command {
         PoolCommand::Create { name, scheme, pgs } => {
             let store = context.connect().await?;
             store.create_pool(name.clone(), scheme, pgs).await?;
             store.close().await;
-            context.confirm(format!("created pool {name} with scheme {scheme}"));
+            context.print_notice(format!("created pool {name} with scheme {scheme}"));
             Ok(())
         }
         PoolCommand::Rm { name } => {
             let store = context.connect().await?;
             store.remove_pool(name.clone()).await?;
             store.close().await;
-            context.confirm(format!("removed pool {name}"));
+            context.print_notice(format!("removed pool {name}"));
             Ok(())
         }
         PoolCommand::Ls => {

@@ -10,8 +10,8 @@ use wmall_transfer::part_file::{MIN_RESUMED_BYTES, PartFile};
 use crate::cmd::context::Context;
 use crate::cmd::files::create_directory;
 use crate::cmd::objects::tree;
-use crate::cmd::objects::tree::parse_remote;
-use crate::cmd::parse::{parse_range, source_or_prefix, suggest_recursive};
+use crate::cmd::objects::tree::parse_remote_prefix;
+use crate::cmd::parse::{parse_range, parse_source_or_suggest_recursive, suggest_recursive};
 use crate::exit::Failure;
 use crate::output;
 use crate::progress::ProgressDisplay;
@@ -38,14 +38,14 @@ pub(crate) struct GetArgs {
 
 /// Returns the path to download to. If `out` is a directory or ends with a slash, the object's name
 /// is appended.
-fn destination(out: Option<PathBuf>, source: &Source) -> Result<PathBuf, Failure> {
+fn prepare_download_path(out: Option<PathBuf>, source: &Source) -> Result<PathBuf, Failure> {
     match out {
         Some(out) if out.as_os_str() == "-" => Ok(out),
         Some(out) if out.as_os_str().as_encoded_bytes().ends_with(b"/") || out.is_dir() => {
             create_directory(&out)?;
-            Ok(out.join(default_name(source)))
+            Ok(out.join(default_file_name(source)))
         }
-        out => Ok(out.unwrap_or_else(|| default_name(source))),
+        out => Ok(out.unwrap_or_else(|| default_file_name(source))),
     }
 }
 
@@ -55,10 +55,10 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
         let directory = args.out.filter(|out| out.as_os_str() != "-");
         let directory =
             directory.ok_or_else(|| Failure::usage("-r needs a directory, given with -O"))?;
-        return tree::get(context, parse_remote(&args.source)?, directory).await;
+        return tree::get_directory(context, parse_remote_prefix(&args.source)?, directory).await;
     }
 
-    let source = source_or_prefix(&args.source)?;
+    let source = parse_source_or_suggest_recursive(&args.source)?;
     let store = context.connect().await?;
     let range = args
         .range
@@ -86,19 +86,19 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     let bar = ProgressDisplay::new("get", size, true, context.quiet);
     let progress = Some(bar.callback());
 
-    let out = destination(args.out, &source)?;
+    let out = prepare_download_path(args.out, &source)?;
     let failed = |e| Failure::local(format!("cannot write {}", out.display()), &e);
     if out.as_os_str() == "-" {
         download
             .copy_to(&mut tokio::io::stdout(), progress)
             .await
             .map_err(|error| match error {
-                ClientError::Local { source, .. } => Failure::stdout(&source),
+                ClientError::Local { source, .. } => Failure::from_stdout_error(&source),
                 other => other.into(),
             })?;
     } else if is_whole
         && size >= MIN_RESUMED_BYTES
-        && let Some((part, directory)) = open_part(&out, size).map_err(failed)?
+        && let Some((part, directory)) = open_part_file(&out, size).map_err(failed)?
     {
         let fetched = part.fill(&download, None, bar.callback()).await?;
         part.publish()
@@ -107,9 +107,9 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
 
         if fetched < size {
             bar.clear();
-            context.confirm(format!(
+            context.print_notice(format!(
                 "resumed: {} were already downloaded",
-                output::bytes(size - fetched)
+                output::format_bytes(size - fetched)
             ));
         }
     } else {
@@ -126,7 +126,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
 
 /// Opens the partial file in which a resumable download to `out` collects its data, and the
 /// directory that contains it. Returns `None` if the download cannot be made resumable.
-fn open_part(out: &Path, size: u64) -> std::io::Result<Option<(PartFile, std::fs::File)>> {
+fn open_part_file(out: &Path, size: u64) -> std::io::Result<Option<(PartFile, std::fs::File)>> {
     let path = wmall_runtime::out_file::regular_path(out)?;
     path.as_deref()
         .map(wmall_runtime::key_material::protect)
@@ -144,7 +144,7 @@ fn open_part(out: &Path, size: u64) -> std::io::Result<Option<(PartFile, std::fs
 }
 
 /// Returns the local file name for a download that does not specify one.
-fn default_name(source: &Source) -> PathBuf {
+fn default_file_name(source: &Source) -> PathBuf {
     match source {
         Source::File(id) => PathBuf::from(id.to_string()),
         // Use only the last component, so that an object's name cannot select a local directory.

@@ -10,37 +10,37 @@ use wmall_transfer::tree::{
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
-use crate::output::{self, Listing, printable};
+use crate::output::{self, PagedListing, printable};
 use crate::progress::ProgressDisplay;
 
 /// Shows the progress of one pass over a transfer's files. In a dry run, lists the planned changes
 /// instead.
-pub(super) struct PassDisplay {
+pub(super) struct TransferPassDisplay {
     bar: ProgressDisplay,
     /// The list of changes, in a dry run.
-    listing: Mutex<Option<Listing>>,
+    listing: Mutex<Option<PagedListing>>,
 }
 
-impl PassDisplay {
+impl TransferPassDisplay {
     pub(super) fn new(format: Format, dry_run: bool, quiet: bool) -> Arc<Self> {
         Arc::new(Self {
             bar: ProgressDisplay::new("", 0, true, quiet || dry_run),
-            listing: Mutex::new(dry_run.then(|| Listing::new(format, &["action", "name"]))),
+            listing: Mutex::new(dry_run.then(|| PagedListing::new(format, &["action", "name"]))),
         })
     }
 
-    fn listing(&self) -> MutexGuard<'_, Option<Listing>> {
+    fn lock_listing(&self) -> MutexGuard<'_, Option<PagedListing>> {
         self.listing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes the progress bar, and ends the list of a dry run.
     pub(super) fn finish(&self) -> Result<(), Failure> {
         self.bar.clear();
-        self.listing().take().map_or(Ok(()), Listing::end)
+        self.lock_listing().take().map_or(Ok(()), PagedListing::end)
     }
 }
 
-impl TransferObserver for PassDisplay {
+impl TransferObserver for TransferPassDisplay {
     fn shows_progress(&self) -> bool {
         !self.bar.is_quiet()
     }
@@ -62,19 +62,19 @@ impl TransferObserver for PassDisplay {
 
     fn cluster_failed(&self, error: &TransferError) {
         if self.shows_progress() {
-            self.bar.note(&format!("warning: {}", error.reason));
+            self.bar.print_note(&format!("warning: {}", error.reason));
         }
     }
 
     fn problem_overflowed(&self, problem: &FileProblem) {
-        self.bar.note(&problem_line(problem));
+        self.bar.print_note(&problem_line(problem));
     }
 
     fn planned(&self, changes: &[PlannedChange]) -> Result<(), TransferError> {
         let row = |change: &PlannedChange| vec![change.action.into(), printable(&change.name)];
-        self.listing()
+        self.lock_listing()
             .as_mut()
-            .map_or(Ok(()), |listing| listing.page(changes, row))
+            .map_or(Ok(()), |listing| listing.print_page(changes, row))
             .map_err(Failure::into_output_error)
     }
 }
@@ -85,7 +85,7 @@ pub(super) async fn run_pass(
     format: Format,
     quiet: bool,
 ) -> Result<PassResult, Failure> {
-    let display = PassDisplay::new(format, transfer.is_dry_run(), quiet);
+    let display = TransferPassDisplay::new(format, transfer.is_dry_run(), quiet);
     let result = transfer.run(display.clone()).await?;
     display.finish()?;
     Ok(result)
@@ -113,7 +113,7 @@ fn problem_line(problem: &FileProblem) -> String {
 }
 
 pub(super) fn summary_text(summary: &TransferSummary) -> String {
-    let copied = format!("copied ({})", output::bytes(summary.bytes));
+    let copied = format!("copied ({})", output::format_bytes(summary.bytes));
     let counts = [
         (summary.copied, copied.as_str()),
         (summary.unchanged, "unchanged"),

@@ -1,4 +1,4 @@
-//! Commands for many files: `sync`, `put -r`, `get -r`, `rm -r`, `undelete -r`, and `put` with several
+//! Commands for many files: `sync`, `put -r`, `get -r`, `rm -r`, `undelete -r`, and `put_directory` with several
 //! files. The crate `wmall-transfer` does the work.
 
 mod display;
@@ -19,7 +19,7 @@ use crate::exit::Failure;
 use display::{print_summary, run_pass};
 
 /// Parses `BUCKET/PREFIX/` or `BUCKET/`. Adds a missing final slash, so that `a/1` does not include `a/10`.
-pub(crate) fn parse_remote(text: &str) -> Result<RemotePrefix, Failure> {
+pub(crate) fn parse_remote_prefix(text: &str) -> Result<RemotePrefix, Failure> {
     let invalid = |why: &dyn std::fmt::Display| {
         Failure::usage(format!("{text:?} is not BUCKET/PREFIX/: {why}"))
             .hint("write BUCKET/ for a whole bucket")
@@ -45,7 +45,7 @@ pub(crate) fn parse_remote(text: &str) -> Result<RemotePrefix, Failure> {
 }
 
 /// `wmall put -r`: uploads the new and changed files of a directory.
-pub(crate) async fn put(
+pub(crate) async fn put_directory(
     context: &Context,
     directory: PathBuf,
     remote: RemotePrefix,
@@ -55,7 +55,7 @@ pub(crate) async fn put(
     remote.check_for_upload()?;
 
     let transfer = Transfer::upload(context.connect().await?, directory, remote, options).await?;
-    run_once(context, &transfer).await
+    run_transfer_once(context, &transfer).await
 }
 
 /// `wmall put` with several files: uploads each under its own name.
@@ -69,33 +69,34 @@ pub(crate) async fn put_files(
     let files = NamedFiles::new(paths)?;
 
     let transfer = Transfer::upload_files(context.connect().await?, files, remote, options).await?;
-    run_once(context, &transfer).await
+    run_transfer_once(context, &transfer).await
 }
 
 /// `wmall get -r`: downloads the new and changed objects under a prefix.
-pub(crate) async fn get(
+pub(crate) async fn get_directory(
     context: &Context,
     remote: RemotePrefix,
     directory: PathBuf,
 ) -> Result<(), Failure> {
     let transfer = Transfer::download(context.connect().await?, directory, remote).await?;
-    run_once(context, &transfer).await
+    run_transfer_once(context, &transfer).await
 }
 
 /// Removes, purges or restores all objects under a prefix, for `wmall rm -r` and
 /// `wmall undelete -r`.
-pub(crate) async fn change(
+pub(crate) async fn apply_prefix_change(
     context: &Context,
     remote: RemotePrefix,
     change: PrefixChange,
     dry_run: bool,
 ) -> Result<(), Failure> {
-    let transfer = Transfer::change(context.connect().await?, remote, change, dry_run).await?;
-    run_once(context, &transfer).await
+    let transfer =
+        Transfer::change_prefix(context.connect().await?, remote, change, dry_run).await?;
+    run_transfer_once(context, &transfer).await
 }
 
 /// Runs one pass and prints its summary. Returns an error if the pass or any file failed.
-async fn run_once(context: &Context, transfer: &Transfer) -> Result<(), Failure> {
+async fn run_transfer_once(context: &Context, transfer: &Transfer) -> Result<(), Failure> {
     let PassResult { summary, ended } = run_pass(transfer, context.format, context.quiet).await?;
     transfer.close().await;
 

@@ -4,7 +4,7 @@ use wmall_client::KeyringChange;
 use wmall_proto::BucketName;
 use wmall_transfer::tree::{self, KeyUse, ReencryptOptions};
 
-use super::display::{PassDisplay, summary_text};
+use super::display::{TransferPassDisplay, summary_text};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::table;
@@ -32,7 +32,7 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
         strict: args.strict,
     };
 
-    let display = PassDisplay::new(context.format, false, context.quiet);
+    let display = TransferPassDisplay::new(context.format, false, context.quiet);
     let report = tree::reencrypt(
         client.clone(),
         args.bucket.clone(),
@@ -85,7 +85,9 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
     }
 
     if report.summary.has_changes() {
-        context.confirm("take a new metadata backup, because earlier ones list only the old files");
+        context.print_notice(
+            "take a new metadata backup, because earlier ones list only the old files",
+        );
     }
 
     if args.strict && !report.was_strict {

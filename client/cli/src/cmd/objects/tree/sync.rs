@@ -11,14 +11,14 @@ use wmall_transfer::tree::{
 };
 
 use super::display::{print_summary, run_pass};
-use super::{parse_remote, run_once};
+use super::{parse_remote_prefix, run_transfer_once};
 use crate::cmd::context::Context;
 use crate::cmd::objects::transfer::AckArg;
 use crate::cmd::parse::{parse_bytes, parse_duration};
 use crate::exit::Failure;
 
 /// Shortest pause between two passes of `--watch`.
-const MIN_INTERVAL: Duration = Duration::from_millis(100);
+const MIN_WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct SyncArgs {
@@ -120,9 +120,9 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
     let transfer = Transfer::sync(context.connect().await?, directory, remote, options).await?;
 
     if args.watch {
-        watch(context, &transfer, args.interval.max(MIN_INTERVAL)).await
+        watch(context, &transfer, args.interval.max(MIN_WATCH_INTERVAL)).await
     } else {
-        run_once(context, &transfer).await
+        run_transfer_once(context, &transfer).await
     }
 }
 
@@ -141,10 +141,13 @@ fn resolve_direction(
         .filter_map(|side| side.to_str())
         .find(|side| side.starts_with("s3://"))
     {
-        parse_remote(url)?;
+        parse_remote_prefix(url)?;
     }
 
-    let remote = |side: &OsStr| side.to_str().and_then(|text| parse_remote(text).ok());
+    let remote = |side: &OsStr| {
+        side.to_str()
+            .and_then(|text| parse_remote_prefix(text).ok())
+    };
     let unclear = |why: &str| {
         Failure::usage(format!("cannot tell the directory from the bucket: {why}")).hint(
             "write the directory as ./DIR or /DIR, and the other side as BUCKET/PREFIX/ or BUCKET/",
@@ -190,7 +193,7 @@ async fn watch(context: &Context, transfer: &Transfer, interval: Duration) -> Re
             .map(|failure| failure.reason().to_string());
         match ended {
             Err(failure) if previous_error != reason => drop(failure.report(context.format)),
-            Ok(()) if previous_error.is_some() => context.confirm("synchronising works again"),
+            Ok(()) if previous_error.is_some() => context.print_notice("synchronising works again"),
             _ => {}
         }
 

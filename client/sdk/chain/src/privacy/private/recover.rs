@@ -10,7 +10,7 @@ use wmall_proto::rpc::Condition;
 use super::{PrivateError, PrivateRecords, Regrant};
 
 /// Turns the errors of a file that is missing, lost or not a record into `None`.
-fn if_readable<T>(result: Result<T, PrivateError>) -> Result<Option<T>, PrivateError> {
+fn none_if_unreadable<T>(result: Result<T, PrivateError>) -> Result<Option<T>, PrivateError> {
     use wmall_proto::ErrorCode::{Corrupt, Denied, NotFound, Unavailable};
     match result {
         Err(PrivateError::Store(error))
@@ -31,7 +31,7 @@ impl PrivateRecords<'_> {
     ///
     /// Fails if the chain or the store is unreachable, or denies a candidate or a write. It is safe to repeat.
     pub async fn recover(&self, candidates: &[FileId]) -> Result<Vec<[u8; 32]>, PrivateError> {
-        let audience = self.audience().await?;
+        let audience = self.current_readers().await?;
         let mut missing = BTreeSet::new();
         let mut authors = BTreeSet::new();
         // Continue after a failed update, so that a removed member still loses access to the other
@@ -44,10 +44,10 @@ impl PrivateRecords<'_> {
             after = Some(last.id);
             for listed in page {
                 // The listing has no proof, so fetch the record again with one.
-                let record = self.record(&listed.id).await?;
+                let record = self.proven_record(&listed.id).await?;
                 if record.purged_ms.is_some() {
                     outcome = outcome.and(self.delete(&record.id).await);
-                } else if let Some(opened) = if_readable(self.read_file(&record.id).await)? {
+                } else if let Some(opened) = none_if_unreadable(self.read_file(&record.id).await)? {
                     let condition = Condition::Match(opened.id);
                     outcome = outcome.and(
                         self.regrant_record(
@@ -81,15 +81,15 @@ impl PrivateRecords<'_> {
                     return Err(error.into());
                 }
                 Err(error) => Err(error.into()),
-                Ok(download) => self.decrypt(download, None).await,
+                Ok(download) => self.download_and_decrypt(download, None).await,
             };
-            let Some(opened) = if_readable(opened)? else {
+            let Some(opened) = none_if_unreadable(opened)? else {
                 continue;
             };
 
             let found = authors
                 .iter()
-                .flat_map(|author| self.commitments(author, &opened.plain))
+                .flat_map(|author| self.commitments_by_chain(author, &opened.plain))
                 .map(|(_, id)| id)
                 .find(|id| missing.remove(id));
             if let Some(id) = found {

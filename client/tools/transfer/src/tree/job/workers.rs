@@ -13,7 +13,7 @@ use crate::error::TransferError;
 use crate::tree::report::{FileOutcome, PassReport};
 
 /// Maximum number of files in progress.
-const MAX_FILES: usize = 256;
+const MAX_CONCURRENT_FILES: usize = 256;
 
 /// Memory budget for the files in progress, in bytes. A streamed file takes at most half of it.
 const MEMORY_BYTES: u64 = 112 << 20;
@@ -44,16 +44,16 @@ impl Workers {
         size: Option<u64>,
         work: impl FnOnce(String, Progress) -> F,
     ) -> Result<(), TransferError> {
-        while self.running.len() >= MAX_FILES {
+        while self.running.len() >= MAX_CONCURRENT_FILES {
             self.join_one().await?;
         }
         // A small file is in memory twice: as read, and as a chunk.
         let bytes = size.unwrap_or(0).saturating_mul(2).min(MEMORY_BYTES / 2) as u32;
         let memory = self.memory.clone().acquire_many_owned(bytes).await;
-        self.report.check()?;
+        self.report.check_no_fatal_error()?;
 
         let report = self.report.clone();
-        let meter = self.report.meter();
+        let meter = self.report.progress_callback();
         let work = work(name.clone(), meter.clone());
         let working = async move {
             report.record(name, work.await);
@@ -79,6 +79,6 @@ impl Workers {
         while !self.running.is_empty() {
             self.join_one().await?;
         }
-        self.report.check()
+        self.report.check_no_fatal_error()
     }
 }

@@ -7,13 +7,13 @@ use wmall_pages::{Block, Cell, Document};
 use super::shares::equity_page;
 use crate::cells::{self, badge};
 use crate::error::Result;
-use crate::names::grouped;
+use crate::names::format_with_separators;
 use crate::site::Visit;
 
 pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
     let Overview { bridge, vaults, .. } = visit.query(queries::EvmOverview { at_ms: 0 }).await?;
     let mut blocks = vec![Block::text("The contracts on the EVM chain are unaudited.")];
-    match bridge.zip(visit.names.wmall()) {
+    match bridge.zip(visit.names.wmall_asset_id()) {
         None => blocks.push(Block::text("This chain has no bridge to an EVM chain.")),
         Some((bridge, wmall)) => {
             let is_open = bridge.open_mandate().is_some();
@@ -40,18 +40,18 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
             );
             blocks.extend([
                 Block::Facts(facts),
-                visit.forms(if is_open { &["send_to_evm"] } else { &[] }, ""),
+                visit.form_links(if is_open { &["send_to_evm"] } else { &[] }, ""),
             ]);
         }
     }
 
     let rows = vaults.iter().map(|one| {
         [
-            visit.account(&one.gateway),
+            visit.account_link(&one.gateway),
             Cell::text(one.evm_chain),
             cells::id(one.address),
             cells::id(one.quote.coin),
-            Cell::text(grouped(one.quote.price, one.quote.decimals)),
+            Cell::text(format_with_separators(one.quote.price, one.quote.decimals)),
             cells::point(one.quote.minimum),
         ]
     });
@@ -67,7 +67,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         ],
         rows,
     );
-    let form = visit.forms(
+    let form = visit.form_links(
         if vaults.is_empty() {
             &[]
         } else {

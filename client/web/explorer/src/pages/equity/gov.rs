@@ -12,11 +12,11 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
 use super::shares::equity_page;
-use crate::cells::{self, badge, count, name_of};
+use crate::cells::{self, badge, count, variant_label};
 use crate::error::{Result, not_found};
 use crate::http::Params;
-use crate::language::{tr, verbatim, word};
-use crate::names::short;
+use crate::language::{protect_from_translation, tr, word};
+use crate::names::shorten_id;
 use crate::site::Visit;
 use crate::words;
 
@@ -27,7 +27,7 @@ fn member_forms(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
         .accounts
         .first()
         .is_some_and(|own| visit.names.members.contains_key(own));
-    visit.forms(if is_member { all } else { &[] }, query)
+    visit.form_links(if is_member { all } else { &[] }, query)
 }
 
 fn contender_row(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
@@ -49,9 +49,9 @@ fn contender_row(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
     [
         one.candidate.as_ref().map_or(
             Cell::new(tr!("Not a candidate"), json!(null)),
-            |candidate| visit.account(&candidate.member),
+            |candidate| visit.account_link(&candidate.member),
         ),
-        Cell::new(short(&key), key).class("id"),
+        Cell::new(shorten_id(&key), key).class("id"),
         Cell::new(word(if one.has_seat { "yes" } else { "no" }), one.has_seat),
         state,
         count(one.votes),
@@ -65,7 +65,7 @@ async fn voting_power(visit: &Visit<'_>) -> Result<Vec<Block>> {
         .accounts
         .first()
         .filter(|own| visit.names.members.contains_key(own));
-    let Some((member, asset)) = member.zip(visit.names.wmall()) else {
+    let Some((member, asset)) = member.zip(visit.names.wmall_asset_id()) else {
         return Ok(vec![Block::text(
             "Admitted members lock WMALL to vote. The weight is the square root of the amount.",
         )]);
@@ -85,10 +85,13 @@ async fn voting_power(visit: &Visit<'_>) -> Result<Vec<Block>> {
         ]);
     }
     facts.extend((!lock.group.is_empty()).then(|| ("group", cells::words(lock.group))));
-    Ok(vec![Block::Facts(facts), visit.forms(&["lock_wmall"], "")])
+    Ok(vec![
+        Block::Facts(facts),
+        visit.form_links(&["lock_wmall"], ""),
+    ])
 }
 
-pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
+pub(crate) async fn association_page(visit: &Visit<'_>) -> Result<Document> {
     let all: Association = visit.query(queries::Association {}).await?;
     let election = match &all.election {
         None => vec![Block::text(
@@ -142,7 +145,7 @@ fn stage_badge(proposal: &Proposal) -> Cell {
         Stage::Voting | Stage::Passed => "warning",
         Stage::Rejected | Stage::Failed => "danger",
     };
-    badge(&name_of(proposal.stage), grade)
+    badge(&variant_label(proposal.stage), grade)
 }
 
 pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Document> {
@@ -270,7 +273,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         Block::text(format!("{}{}", word(rule), failure.unwrap_or_default())),
         Block::Facts(vec![
             ("stage", stage_badge(&one)),
-            ("proposer", visit.account(&one.proposer)),
+            ("proposer", visit.account_link(&one.proposer)),
             ("voting_ends", cells::time(one.until_ms)),
             ("due", cells::time(one.due_ms)),
         ]),
@@ -292,7 +295,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
             .map(|(_, action)| action)
             .unwrap_or_default();
         [
-            cells::words(words::action(&visit.names, &body, None)),
+            cells::words(words::describe_action(&visit.names, &body, None)),
             Cell::new(&action, action.clone()).class("words"),
         ]
     });
@@ -312,7 +315,11 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
     } else {
         page.section(
             "Reasons",
-            one.motion.text.lines().map(verbatim).map(Block::Text),
+            one.motion
+                .text
+                .lines()
+                .map(protect_from_translation)
+                .map(Block::Text),
         )
     };
     Ok(page.section("Measures", [measures]))

@@ -8,14 +8,14 @@ use wmall_pages::{Block, Cell, Document, Plot, Shape};
 use wmall_runtime::clock::now_ms;
 
 use super::shares::equity_page;
-use crate::cells::{self, name_of};
+use crate::cells::{self, variant_label};
 use crate::error::{Result, not_found};
 use crate::language::{tr, word};
 use crate::pages::asset::{find, price_cell};
-use crate::pages::path::ROWS;
+use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
 
-fn chart(book: &Book) -> Block {
+fn price_chart(book: &Book) -> Block {
     let Some(first) = book.auctions.first() else {
         return Block::text("No auction has traded yet.");
     };
@@ -66,7 +66,7 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
                 } else {
                     order
                 },
-                Cell::text(name_of(terms.side)),
+                Cell::text(variant_label(terms.side)),
                 visit.names.amount_cell(terms.asset, terms.units),
                 price_cell(terms.price),
                 cells::time(*until_ms),
@@ -108,7 +108,7 @@ async fn treasury_quotes(visit: &Visit<'_>) -> Result<Vec<Block>> {
     } else {
         vec![
             Block::Facts(facts),
-            visit.forms(&["trade_with_treasury"], ""),
+            visit.form_links(&["trade_with_treasury"], ""),
         ]
     })
 }
@@ -120,7 +120,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
         .map(|name| find(visit, name))
         .transpose()?
         .map(|asset| asset.id)
-        .or(names.wmall());
+        .or(names.wmall_asset_id());
     let asset = asset
         .filter(|asset| visit.is_traded(*asset))
         .ok_or_else(|| not_found("there is no market for this asset"))?;
@@ -137,7 +137,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
         ("best_ask", price(book.asks.first().map(|best| best.price))),
     ];
     let levels = |labels, all: &[Level]| {
-        let rows = all.iter().take(ROWS).map(|level| {
+        let rows = all.iter().take(ROWS_PER_PAGE).map(|level| {
             [
                 price_cell(level.price),
                 names.amount_cell(asset, level.units),
@@ -149,7 +149,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
     let about = Block::text(
         "Orders trade in periodic auctions, all at one price. The order of arrival does not matter.",
     );
-    let offer = if names.wmall() == Some(asset) {
+    let offer = if names.wmall_asset_id() == Some(asset) {
         treasury_quotes(visit).await?
     } else {
         Vec::new()
@@ -157,18 +157,18 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
     let head = [
         Block::Figures(figures),
         about,
-        visit.forms(&["buy", "sell"], &format!("?asset={key}")),
+        visit.form_links(&["buy", "sell"], &format!("?asset={key}")),
     ];
 
     let title = tr!("Market of {}", key);
-    Ok(if names.wmall().is_some() {
+    Ok(if names.wmall_asset_id().is_some() {
         equity_page(title)
     } else {
         Document::new(title)
     }
     .live()
     .section("", head.into_iter().chain(offer))
-    .section("Price", [chart(&book)])
+    .section("Price", [price_chart(&book)])
     .half("Bids", [levels(("bids", "No bids."), &book.bids)])
     .half("Asks", [levels(("asks", "No asks."), &book.asks)])
     .section("Your orders", [own_orders(visit).await?]))

@@ -8,8 +8,8 @@ use wmall_chain_runtime::wmall::{ONE_WMALL, WMALL_SUPPLY};
 use wmall_pages::{Block, Cell, Document, Plot, Shape};
 use wmall_runtime::clock::now_ms;
 
-use crate::cells::{self, name_of, point};
-use crate::error::{Result, not_found, sentence};
+use crate::cells::{self, point, variant_label};
+use crate::error::{Result, not_found, translate_as_sentence};
 use crate::language::word;
 use crate::site::Visit;
 
@@ -28,7 +28,7 @@ pub(crate) fn equity_page(title: impl Into<String>) -> Document {
     Document::new(title).tabs(tabs.map(|(label, path)| (label, path.into())).into())
 }
 
-fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
+fn vesting_section(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
     let names = &visit.names;
     let listed_ms = equity.listed_ms.unwrap_or(now_ms());
     let released = |month| {
@@ -51,10 +51,11 @@ fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
     let rows = equity.grants.iter().map(|grant| {
         [
             Cell::new(
-                sentence(&name_of(grant.allocation)).trim_end_matches(['.', '。']),
+                translate_as_sentence(&variant_label(grant.allocation))
+                    .trim_end_matches(['.', '。']),
                 json!(grant.allocation),
             ),
-            visit.account(&grant.beneficiary),
+            visit.account_link(&grant.beneficiary),
             names.amount_cell(equity.asset, grant.allocation.total()),
             names.amount_cell(equity.asset, grant.released),
         ]
@@ -84,7 +85,7 @@ fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
         .collect()
 }
 
-async fn earnings(visit: &Visit<'_>) -> Result<Vec<Block>> {
+async fn earnings_section(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let Some(account) = visit.viewer.accounts.first() else {
         return Ok(vec![Block::text(
             "Sign in to see your dividends and rewards.",
@@ -106,7 +107,7 @@ async fn earnings(visit: &Visit<'_>) -> Result<Vec<Block>> {
             ),
             ("your_rewards", point(earnings.claimable)),
         ]),
-        visit.forms(&["claim_dividends", "claim_rewards"], ""),
+        visit.form_links(&["claim_dividends", "claim_rewards"], ""),
     ])
 }
 
@@ -159,9 +160,9 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
                 Block::Links(vec![("proof_file", "/equity/proof".into())]),
             ],
         )
-        .section("Your earnings", earnings(visit).await?)
+        .section("Your earnings", earnings_section(visit).await?)
         .half("Income so far", [Block::Facts(income)])
         .half("Treasury", [Block::Facts(treasury)])
-        .section("Vesting", vesting(visit, equity))
+        .section("Vesting", vesting_section(visit, equity))
         .section("Rewards", [periods]))
 }

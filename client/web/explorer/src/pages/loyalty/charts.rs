@@ -17,7 +17,7 @@ use crate::site::Visit;
 const MAX_TRANSACTIONS: usize = 10_000;
 const MAX_EVENTS: usize = 400_000;
 /// Maximum size of the transactions that are searched for claims of vouchers.
-const MAX_CLAIM_BYTES: usize = 8 << 20;
+const MAX_VOUCHER_SCAN_BYTES: usize = 8 << 20;
 
 /// The totals of one UTC day. `redeemed` counts all burnt units: redemptions, sales for POINT, and
 /// refunds.
@@ -112,7 +112,7 @@ async fn merge_vouchers(
                 .last()
                 .is_some_and(|last| last.time_ms >= start)
         });
-        if filter.before.is_none() || bytes > MAX_CLAIM_BYTES {
+        if filter.before.is_none() || bytes > MAX_VOUCHER_SCAN_BYTES {
             break;
         }
     }

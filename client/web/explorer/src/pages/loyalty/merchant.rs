@@ -10,20 +10,20 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
 use super::charts::charts;
-use crate::cells::{self, badge, count, name_of};
-use crate::error::{Result, invalid, not_found, sentence};
+use crate::cells::{self, badge, count, variant_label};
+use crate::error::{Result, invalid, not_found, translate_as_sentence};
 use crate::http::Params;
-use crate::language::{tr, verbatim, word};
-use crate::pages::account::tabs;
+use crate::language::{protect_from_translation, tr, word};
+use crate::pages::account::merchant_tabs;
 use crate::pages::asset::MerchantPosition;
 use crate::pages::history::DAY_MS;
-use crate::pages::path::ROWS;
+use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
 
 /// Returns a merchant's points program, after checking that the caller may see the merchant's
 /// account.
-fn program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
-    visit.require(Audience::Account(*merchant))?;
+fn visible_points_program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
+    visit.require_audience(Audience::Account(*merchant))?;
     visit
         .names
         .programs
@@ -35,17 +35,17 @@ fn program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
 fn merchant_page(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Document {
     let name = visit.names.name_or_address(merchant);
     Document::new(if title.is_empty() {
-        verbatim(&name)
+        protect_from_translation(&name)
     } else {
         tr!("{0} of {1}", title, name)
     })
-    .tabs(tabs(visit, merchant))
+    .tabs(merchant_tabs(visit, merchant))
 }
 
 /// Returns links to the forms named in `all`, with this merchant filled in. Only the wallet shows
 /// forms, so in the explorer there are no links.
-fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block {
-    visit.forms(all, &format!("?merchant={}", merchant.address()))
+fn merchant_form_links(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block {
+    visit.form_links(all, &format!("?merchant={}", merchant.address()))
 }
 
 pub(crate) async fn overview(
@@ -53,13 +53,13 @@ pub(crate) async fn overview(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let program = program(visit, &merchant)?;
+    let program = visible_points_program(visit, &merchant)?;
     let days = query.optional("days")?.unwrap_or(30);
     if !(1..=366).contains(&days) {
         return Err(invalid("the charts cover 1 to 366 days"));
     }
 
-    let market = MerchantPosition::of(visit, &program).await?;
+    let market = MerchantPosition::load(visit, &program).await?;
     let names = &visit.names;
     let supply = names.amount_cell(
         program.asset,
@@ -70,12 +70,12 @@ pub(crate) async fn overview(
     );
     let figures = vec![
         ("outstanding", supply),
-        ("rate", market.price()),
-        ("deposit", market.balance()),
-        ("coverage", market.coverage()),
+        ("rate", market.rate_cell()),
+        ("deposit", market.deposit_cell()),
+        ("coverage", market.coverage_cell()),
     ];
 
-    let actions = forms(
+    let actions = merchant_form_links(
         visit,
         &merchant,
         &[
@@ -125,7 +125,7 @@ pub(crate) async fn overview(
 }
 
 pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Document> {
-    let program = program(visit, &merchant)?;
+    let program = visible_points_program(visit, &merchant)?;
     let query = queries::AllStaff { merchant };
     let all: Vec<Staff> = match crate::names::query_if_known(&visit.rpc, query).await? {
         Some(all) => all,
@@ -147,7 +147,7 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
         };
         [
             Cell::text(staff.account.address()).class("words"),
-            Cell::text(name_of(staff.right)),
+            Cell::text(variant_label(staff.right)),
             amount(staff.daily_limit),
             amount(used),
         ]
@@ -159,7 +159,7 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
     );
 
     let is_own = visit.viewer.accounts.first() == Some(&merchant);
-    let actions = forms(
+    let actions = merchant_form_links(
         visit,
         &merchant,
         if is_own {
@@ -185,7 +185,9 @@ fn period_table(period: &Period) -> Block {
         |item: &str, units: i128| [Cell::text(word(item)), cells::none(), cells::point(units)];
     let lines = period.lines.iter().map(|line| {
         [
-            Cell::text(sentence(&name_of(line.kind)).trim_end_matches(['.', '。'])),
+            Cell::text(
+                translate_as_sentence(&variant_label(line.kind)).trim_end_matches(['.', '。']),
+            ),
             count(line.count),
             cells::point(line.signed()),
         ]
@@ -209,7 +211,7 @@ pub(crate) async fn statements(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let program = program(visit, &merchant)?;
+    let program = visible_points_program(visit, &merchant)?;
     let page = merchant_page(visit, &merchant, word("Statements"));
     let deposit: Option<Deposit> = visit.query(queries::Deposit { merchant }).await?;
     let Some(Deposit { mut open, .. }) = deposit else {
@@ -226,7 +228,7 @@ pub(crate) async fn statements(
         .optional::<u32>("before")?
         .unwrap_or(u32::MAX)
         .min(open.number);
-    let first = before.saturating_sub(ROWS as u32).max(1);
+    let first = before.saturating_sub(ROWS_PER_PAGE as u32).max(1);
     let path = format!("/merchants/{}/statements", merchant.address());
     let closed: Vec<Statement> = visit
         .query(queries::Statements {
@@ -308,7 +310,7 @@ pub(crate) async fn closed_statement(
             })
             .await?
     } else {
-        visit.require(Audience::Governance)?;
+        visit.require_audience(Audience::Governance)?;
         visit.query(queries::DisputedStatements {}).await?
     };
 
@@ -316,7 +318,7 @@ pub(crate) async fn closed_statement(
         .into_iter()
         .find(|found| (found.period.merchant, found.period.number) == (merchant, period));
     if found.is_none() {
-        visit.require(Audience::Account(merchant))?;
+        visit.require_audience(Audience::Account(merchant))?;
     }
     found.ok_or_else(|| not_found("this statement is not closed"))
 }
@@ -383,7 +385,7 @@ pub(crate) async fn statement(
         visit.names.name_or_address(&merchant)
     ))
     .tabs(if is_own {
-        tabs(visit, &merchant)
+        merchant_tabs(visit, &merchant)
     } else {
         Vec::new()
     })
@@ -409,7 +411,7 @@ async fn points_movements(
             let points = owed.movements().map(|(item, units)| {
                 [
                     Cell::text(word(item)),
-                    Cell::text(visit.names.points(merchant, units)),
+                    Cell::text(visit.names.format_points(merchant, units)),
                 ]
             });
             let values = [("liability", owed.value), ("required cover", owed.cover)]

@@ -5,13 +5,13 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{self, console_page, forms, rating, shop_path};
-use super::orders::list;
+use super::frame::{self, console_page, merchant_form_links, rating_cell, shop_path};
+use super::orders::orders_table;
 use crate::cells::{self, badge, count, point, words};
-use crate::error::{Result, sentence};
+use crate::error::{Result, translate_as_sentence};
 use crate::http::Params;
 use crate::language::tr;
-use crate::pages::path::ROWS;
+use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
 
 pub(super) async fn overview(
@@ -23,7 +23,7 @@ pub(super) async fn overview(
     // These forms act on the shop of the account that signs them. Show them only to the merchant
     // itself, and not to its staff.
     let owner_forms = |all: &[&'static str]| {
-        forms(
+        merchant_form_links(
             visit,
             &merchant,
             if visit.viewer.accounts.first() == Some(&merchant) {
@@ -40,7 +40,7 @@ pub(super) async fn overview(
         terms,
         ratings,
         ..
-    }) = visit.mall(Query::Shop(merchant)).await?
+    }) = visit.query_mall(Query::Shop(merchant)).await?
     else {
         return Ok(page.section(
             "",
@@ -59,20 +59,20 @@ pub(super) async fn overview(
     };
 
     let mut facts = vec![
-        ("storefront", frame::shop(visit, &merchant)),
+        ("storefront", frame::shop_cell(visit, &merchant)),
         (
             "referral_commission",
             Cell::text(crate::words::percent(terms.referral_bps.into())),
         ),
         (
             "earned_per_point",
-            Cell::text(visit.names.points(&merchant, terms.earn)),
+            Cell::text(visit.names.format_points(&merchant, terms.earn)),
         ),
         ("address_bucket", words(&terms.address_bucket)),
     ];
     if visit.has_protocol_4() {
-        facts.push(frame::credit_fact(
-            visit.mall(Query::ShopRating(merchant)).await?,
+        facts.push(frame::credit_rating_fact(
+            visit.query_mall(Query::ShopRating(merchant)).await?,
         ));
         facts.push((
             "monthly_statements",
@@ -87,7 +87,7 @@ pub(super) async fn overview(
         Block::Figures(vec![
             ("state", state),
             ("stake", point(stake)),
-            ("rating", rating(ratings)),
+            ("rating", rating_cell(ratings)),
         ]),
         Block::Facts(facts),
         owner_forms(if is_open {
@@ -97,7 +97,7 @@ pub(super) async fn overview(
         }),
     ];
 
-    let open = list(
+    let open = orders_table(
         visit,
         Query::Orders {
             merchant,
@@ -120,7 +120,7 @@ pub(super) async fn orders(
     let path = format!("{}/orders", shop_path(&merchant));
     Ok(page.live().section(
         "",
-        list(
+        orders_table(
             visit,
             Query::Orders {
                 merchant,
@@ -142,14 +142,14 @@ pub(super) async fn catalogue(
     let page = console_page(visit, &merchant, "Catalogue")?;
     let from = query.optional("from")?.unwrap_or(0);
     let all: Vec<Offer> = visit
-        .mall(Query::Catalogue {
+        .query_mall(Query::Catalogue {
             merchant,
             from,
             at_ms: now_ms(),
         })
         .await?;
 
-    let rows = all.iter().take(ROWS).flat_map(
+    let rows = all.iter().take(ROWS_PER_PAGE).flat_map(
         |Offer {
              product, variants, ..
          }| {
@@ -158,7 +158,7 @@ pub(super) async fn catalogue(
                 let [available, reserved, sold] =
                     [stock.available, stock.reserved, stock.sold].map(count);
                 let code = words(&product.details.code);
-                let name = frame::product(product.id, &product.details.name);
+                let name = frame::product_cell(product.id, &product.details.name);
                 [
                     words(&variant.sku),
                     code,
@@ -182,7 +182,7 @@ pub(super) async fn catalogue(
         "reserved",
         "sold",
     ];
-    let more = all.get(ROWS).map(|next| {
+    let more = all.get(ROWS_PER_PAGE).map(|next| {
         (
             "more",
             format!(
@@ -194,7 +194,7 @@ pub(super) async fn catalogue(
     });
 
     let blocks = [
-        forms(
+        merchant_form_links(
             visit,
             &merchant,
             &["list_product", "upload_catalogue", "change_stock", "delist"],
@@ -214,7 +214,7 @@ fn bids_table(
     let wmall = |units| {
         visit
             .names
-            .wmall()
+            .wmall_asset_id()
             .map_or_else(cells::none, |asset| visit.names.amount_cell(asset, units))
     };
 
@@ -234,7 +234,7 @@ fn bids_table(
             };
             let target = words(match &auction.target {
                 Target::Keyword(text) => tr!("The keyword {}", format!("{text:?}")),
-                other => sentence(&other.to_string())
+                other => translate_as_sentence(&other.to_string())
                     .trim_end_matches(['.', '。'])
                     .into(),
             });
@@ -242,7 +242,7 @@ fn bids_table(
             [
                 target,
                 cells::time(auction.from_ms),
-                frame::product(bid.product, &bidder),
+                frame::product_cell(bid.product, &bidder),
                 wmall(bid.units),
                 price,
                 state,
@@ -266,8 +266,8 @@ pub(super) async fn ads(
     let target = query
         .optional("keyword")?
         .map_or(Target::Banner, Target::Keyword);
-    let own: Vec<_> = visit.mall(Query::Bids(merchant)).await?;
-    let all: Vec<_> = visit.mall(Query::Auctions(target)).await?;
+    let own: Vec<_> = visit.query_mall(Query::Bids(merchant)).await?;
+    let all: Vec<_> = visit.query_mall(Query::Auctions(target)).await?;
 
     let about = Block::text(
         "Banners and keywords are auctioned one period ahead. Each winner pays the next-highest bid.",
@@ -283,7 +283,7 @@ pub(super) async fn ads(
             "Your bids",
             [
                 about,
-                forms(visit, &merchant, &["bid"]),
+                merchant_form_links(visit, &merchant, &["bid"]),
                 bids_table(visit, ("bids", "You have no bids."), &own, Some(merchant)),
             ],
         )

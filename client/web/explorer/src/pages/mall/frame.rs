@@ -60,7 +60,7 @@ pub(super) fn console_page(
     merchant: &AccountId,
     title: &str,
 ) -> Result<Document> {
-    visit.require(Audience::Account(*merchant))?;
+    visit.require_audience(Audience::Account(*merchant))?;
 
     let tabs = [
         ("Shop", ""),
@@ -94,18 +94,18 @@ pub(super) fn console_page(
 }
 
 /// Returns a cell with a merchant's name that links to its products.
-pub(super) fn shop(visit: &Visit<'_>, merchant: &AccountId) -> Cell {
+pub(super) fn shop_cell(visit: &Visit<'_>, merchant: &AccountId) -> Cell {
     visit
         .names
         .account_cell(merchant)
         .link(format!("/mall?shop={}", merchant.address()))
 }
 
-pub(crate) fn product(id: u32, text: &str) -> Cell {
+pub(crate) fn product_cell(id: u32, text: &str) -> Cell {
     crate::cells::words(text).link(format!("/mall/products/{id}"))
 }
 
-pub(super) fn rating(ratings: Ratings) -> Cell {
+pub(super) fn rating_cell(ratings: Ratings) -> Cell {
     let text = match ratings.count {
         0 => tr!("No ratings"),
         count => tr!(
@@ -127,11 +127,15 @@ pub(super) fn viewer_member(visit: &Visit<'_>) -> Option<AccountId> {
         .find(|account| visit.names.members.contains_key(account))
 }
 
-pub(super) fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block {
-    visit.forms(all, &format!("?merchant={}", merchant.address()))
+pub(super) fn merchant_form_links(
+    visit: &Visit<'_>,
+    merchant: &AccountId,
+    all: &[&'static str],
+) -> Block {
+    visit.form_links(all, &format!("?merchant={}", merchant.address()))
 }
 
-pub(super) fn credit_fact(rating: CreditRating) -> (&'static str, Cell) {
+pub(super) fn credit_rating_fact(rating: CreditRating) -> (&'static str, Cell) {
     let CreditRating { score, conduct, .. } = rating;
     let text = tr!(
         "{} of 100 (good orders: {}, lost disputes: {})",
@@ -143,7 +147,7 @@ pub(super) fn credit_fact(rating: CreditRating) -> (&'static str, Cell) {
 }
 
 /// Returns the cell of a stock location. An empty name means the main stock.
-pub(super) fn location(name: &str) -> Cell {
+pub(super) fn stock_location_cell(name: &str) -> Cell {
     Cell::new(
         if name.is_empty() {
             tr!("Main stock")

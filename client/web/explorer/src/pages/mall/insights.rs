@@ -7,16 +7,16 @@ use wmall_runtime::clock::now_ms;
 use wmall_till::Day;
 
 use super::frame::{console_page, shop_path};
-use crate::cells::{self, count, name_of, point, words};
+use crate::cells::{self, count, point, variant_label, words};
 use crate::error::{Result, unavailable};
 use crate::http::Params;
 use crate::language::tr;
-use crate::names::grouped;
-use crate::pages::path::paged;
+use crate::names::format_with_separators;
+use crate::pages::path::paginate;
 use crate::site::Visit;
 
 /// Renders a result with `show`, preceded by a notice if older activity was left out.
-fn render_recent<T>(
+fn render_with_cutoff_notice<T>(
     found: Recent<T>,
     show: impl FnOnce(T) -> Result<Vec<Block>>,
 ) -> Result<Vec<Block>> {
@@ -39,12 +39,12 @@ async fn segments(
     path: &str,
     query: &Params,
 ) -> Result<Vec<Block>> {
-    render_recent(insights.purchases().await?, |purchases| {
+    render_with_cutoff_notice(insights.purchases().await?, |purchases| {
         let mut scores = wmall_data::scores(&purchases, now_ms());
         let totals = wmall_data::segments(&scores).into_iter().map(|one| {
             let link = format!("{path}?segment={:?}", one.segment);
             [
-                words(name_of(one.segment)).link(link),
+                words(variant_label(one.segment)).link(link),
                 count(one.customers),
                 count(one.orders),
                 point(one.spent),
@@ -52,7 +52,7 @@ async fn segments(
         });
 
         scores.retain(|one| ["", &format!("{:?}", one.segment)].contains(&query.text("segment")));
-        let (shown, links) = paged(scores.iter(), path, query)?;
+        let (shown, links) = paginate(scores.iter(), path, query)?;
         let rows = shown.into_iter().map(|one| {
             let link = format!(
                 "{}/customers?buyer={}",
@@ -61,7 +61,7 @@ async fn segments(
             );
             [
                 visit.names.account_cell(&one.account).link(link),
-                words(name_of(one.segment)),
+                words(variant_label(one.segment)),
                 count(one.days),
                 count(one.orders),
                 point(one.spent),
@@ -94,7 +94,7 @@ async fn segments(
 }
 
 async fn cohorts(insights: Insights<'_>) -> Result<Vec<Block>> {
-    render_recent(insights.purchases().await?, |purchases| {
+    render_with_cutoff_notice(insights.purchases().await?, |purchases| {
         let rows = wmall_data::cohorts(&purchases, now_ms())
             .into_iter()
             .map(|one| {
@@ -130,10 +130,10 @@ async fn cohorts(insights: Insights<'_>) -> Result<Vec<Block>> {
 }
 
 async fn funnel(insights: Insights<'_>) -> Result<Vec<Block>> {
-    render_recent(insights.funnel(30).await?, |funnel| {
-        let rows = funnel
-            .rows()
-            .map(|(state, orders, share)| [words(name_of(state)), count(orders), percent(share)]);
+    render_with_cutoff_notice(insights.funnel(30).await?, |funnel| {
+        let rows = funnel.rows().map(|(state, orders, share)| {
+            [words(variant_label(state)), count(orders), percent(share)]
+        });
         Ok(vec![
             Block::text("The orders of the last 30 days that have reached each state."),
             Block::table(("funnel", ""), ["state", "orders", "share"], rows),
@@ -146,7 +146,7 @@ async fn forecast(visit: &Visit<'_>, insights: Insights<'_>) -> Result<Vec<Block
         return Ok(vec![Block::text("The merchant has no points.")]);
     };
 
-    render_recent(insights.forecast().await?, |found| {
+    render_with_cutoff_notice(insights.forecast().await?, |found| {
         let rows = found.days.iter().map(|day| {
             [
                 Cell::text(Day::of(day.day_ms)),
@@ -184,19 +184,19 @@ async fn alerts(
         .get(&insights.merchant)
         .map_or(0, |program| program.decimals);
 
-    render_recent(insights.alerts().await?, |all| {
-        let (shown, links) = paged(all.iter(), path, query)?;
+    render_with_cutoff_notice(insights.alerts().await?, |all| {
+        let (shown, links) = paginate(all.iter(), path, query)?;
         let rows = shown.into_iter().map(|alert| {
             let [value, usual] = [alert.value, alert.usual].map(|units| {
                 Cell::new(
-                    grouped(units, alert.kind.decimals(decimals)),
+                    format_with_separators(units, alert.kind.decimals(decimals)),
                     units.to_string(),
                 )
                 .class("number")
             });
             [
                 Cell::text(Day::of(alert.day_ms)),
-                words(name_of(alert.kind)),
+                words(variant_label(alert.kind)),
                 visit.names.account_cell(&alert.account),
                 value,
                 usual,

@@ -9,24 +9,24 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document};
 
 use super::frame::{self, buyer_page};
-use crate::cells::{self, badge, count, name_of, point, words};
-use crate::error::{Result, denied, not_found, sentence};
+use crate::cells::{self, badge, count, point, variant_label, words};
+use crate::error::{Result, denied, not_found, translate_as_sentence};
 use crate::http::Params;
 use crate::language::tr;
 use crate::site::Visit;
 
-fn state(state: OrderState) -> Cell {
+fn state_badge(state: OrderState) -> Cell {
     use OrderState::{Cancelled, Closed, Disputed, Expired, Rejected, Returned};
     let grade = match state {
         Closed | Returned | Cancelled => "stable",
         Disputed | Rejected | Expired => "danger",
         _ => "warning",
     };
-    badge(&name_of(state), grade)
+    badge(&variant_label(state), grade)
 }
 
 /// Returns a page of a list of orders, which continues after the order in the parameter `after`.
-pub(super) async fn list(
+pub(super) async fn orders_table(
     visit: &Visit<'_>,
     mut orders: Query,
     path: &str,
@@ -35,7 +35,7 @@ pub(super) async fn list(
     if let Some(after) = query.optional("after")? {
         orders = orders.after(after);
     }
-    let all: Vec<Order> = visit.mall(orders).await?;
+    let all: Vec<Order> = visit.query_mall(orders).await?;
 
     let rows = all.iter().map(|order| {
         let times = [order.entered_ms(OrderState::Placed), order.deadline_ms];
@@ -44,7 +44,7 @@ pub(super) async fn list(
             cells::order(order.id),
             placed,
             visit.names.account_cell(&order.merchant),
-            state(order.state),
+            state_badge(order.state),
             point(order.total),
             deadline,
         ]
@@ -67,7 +67,7 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
         .first()
         .ok_or_else(|| denied("this page is not public", "Sign in to see your orders."))?;
 
-    let orders = list(
+    let orders = orders_table(
         visit,
         Query::Purchases {
             buyer,
@@ -84,21 +84,23 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
     }
     Ok(page.section(
         "",
-        [Block::Facts(vec![frame::credit_fact(
-            visit.mall(Query::BuyerRating(buyer)).await?,
+        [Block::Facts(vec![frame::credit_rating_fact(
+            visit.query_mall(Query::BuyerRating(buyer)).await?,
         )])],
     ))
 }
 
 /// Returns the last week's changes of an account's orders.
-pub(crate) async fn notices(visit: &Visit<'_>, account: AccountId) -> Result<Block> {
+pub(crate) async fn recent_changes_table(visit: &Visit<'_>, account: AccountId) -> Result<Block> {
     let since_ms = wmall_runtime::clock::now_ms().saturating_sub(7 * wmall_ledger::DAY_MS);
-    let all: Vec<OrderNotice> = visit.mall(Query::Notices { account, since_ms }).await?;
+    let all: Vec<OrderNotice> = visit
+        .query_mall(Query::Notices { account, since_ms })
+        .await?;
     let rows = all.iter().take(PAGE_SIZE).map(|one| {
         [
             cells::time(one.at_ms),
             cells::order(one.order),
-            state(one.state),
+            state_badge(one.state),
             words(&one.note),
         ]
     });
@@ -110,8 +112,8 @@ pub(crate) async fn notices(visit: &Visit<'_>, account: AccountId) -> Result<Blo
 }
 
 pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    visit.require(Audience::Governance)?;
-    let orders = list(
+    visit.require_audience(Audience::Governance)?;
+    let orders = orders_table(
         visit,
         Query::Disputes { from: 0 },
         "/orders/disputed",
@@ -124,7 +126,7 @@ pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Docume
 }
 
 /// Returns an order that the caller may see.
-pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<OrderDetails> {
+pub(crate) async fn find_visible_order(visit: &Visit<'_>, id: u64) -> Result<OrderDetails> {
     let viewer = &visit.viewer;
     let parties = viewer.accounts.iter().map(|party| Query::Order {
         id,
@@ -138,23 +140,23 @@ pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<OrderDetails> {
     ];
 
     for query in Vec::from_iter(parties.chain(privileged_queries.into_iter().flatten())) {
-        if let Some(order) = visit.mall(query).await? {
+        if let Some(order) = visit.query_mall(query).await? {
             return Ok(order);
         }
     }
 
     // Only auditors learn that an order does not exist. Other callers are denied either way.
-    visit.require(Audience::Auditors)?;
+    visit.require_audience(Audience::Auditors)?;
     Err(not_found("there is no such order").hint("Check its number."))
 }
 
 /// Returns the current name of each line's product, and the path of its picture.
-pub(crate) async fn products(
+pub(crate) async fn product_names_and_images(
     visit: &Visit<'_>,
     lines: &[Line],
 ) -> Result<Vec<(String, Option<String>)>> {
     let describe = |line: Line| async move {
-        let offer = super::storefront::offer(visit, line.product).await?;
+        let offer = super::storefront::fetch_offer(visit, line.product).await?;
         let details = offer.product.details;
         let has_image = visit.site.store.is_some() && !details.images.is_empty();
         let variant = offer
@@ -229,7 +231,7 @@ fn available_steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
 pub(crate) fn charge_facts(
     charges: &Charges,
 ) -> impl Iterator<Item = (&'static str, Cell)> + use<> {
-    let text = format!("{} {}", name_of(charges.fulfilment), charges.method);
+    let text = format!("{} {}", variant_label(charges.fulfilment), charges.method);
     [
         Some((
             "fulfilment",
@@ -248,28 +250,31 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         order,
         lines,
         charges,
-    } = find(visit, id).await?;
+    } = find_visible_order(visit, id).await?;
 
     let figures = vec![
-        ("state", state(order.state)),
+        ("state", state_badge(order.state)),
         ("total", point(order.total)),
         ("refunded", point(order.refunded)),
     ];
     let mut facts = vec![
-        ("shop", frame::shop(visit, &order.merchant)),
-        ("buyer", visit.account(&order.buyer)),
+        ("shop", frame::shop_cell(visit, &order.merchant)),
+        ("buyer", visit.account_link(&order.buyer)),
     ];
     if let Some(at_ms) = order.deadline_ms {
         facts.extend([
             ("deadline", cells::time(at_ms)),
-            ("at_the_deadline", words(sentence(order.default_outcome()))),
+            (
+                "at_the_deadline",
+                words(translate_as_sentence(order.default_outcome())),
+            ),
         ]);
     }
     facts.extend(charges.iter().flat_map(charge_facts));
     facts.extend(
         order
             .referrer
-            .map(|referrer| ("referrer", visit.account(&referrer))),
+            .map(|referrer| ("referrer", visit.account_link(&referrer))),
     );
     if let Some(paid) = order.payout {
         facts.extend([
@@ -280,7 +285,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         facts.extend((paid.points > 0).then(|| {
             (
                 "points_earned",
-                Cell::text(visit.names.points(&order.merchant, paid.points)),
+                Cell::text(visit.names.format_points(&order.merchant, paid.points)),
             )
         }));
     }
@@ -295,13 +300,13 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     let head = [
         Block::Figures(figures),
         Block::Facts(facts),
-        visit.forms(&available_steps(visit, &order), &format!("?order={id}")),
+        visit.form_links(&available_steps(visit, &order), &format!("?order={id}")),
         Block::Links(address.into_iter().chain(thread).collect()),
     ];
 
     let rows = lines
         .iter()
-        .zip(products(visit, &lines).await?)
+        .zip(product_names_and_images(visit, &lines).await?)
         .map(|(line, (name, image))| {
             let [quantity, returning, returned] =
                 [line.quantity, line.returning, line.returned].map(|units| count(units.into()));
@@ -310,7 +315,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
             let [return_by, stars] =
                 [return_by, stars].map(|cell| cell.unwrap_or_else(cells::none));
             [
-                frame::product(line.product, &name).image(image),
+                frame::product_cell(line.product, &name).image(image),
                 words(&line.sku),
                 point(line.price),
                 quantity,
@@ -338,7 +343,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     let history = order.history.iter().map(|change| {
         [
             cells::time(change.at_ms),
-            state(change.state),
+            state_badge(change.state),
             words(&change.note),
         ]
     });

@@ -11,7 +11,7 @@ use crate::cells::{self, count, point, words};
 use crate::error::{Result, denied};
 use crate::http::Params;
 use crate::language::tr;
-use crate::pages::path::paged;
+use crate::pages::path::paginate;
 use crate::site::Visit;
 
 const DETAIL_LEVELS: [(Detail, &str); 3] = [
@@ -21,14 +21,14 @@ const DETAIL_LEVELS: [(Detail, &str); 3] = [
 ];
 
 /// Lists a provider's reports, followed by the rows of the report that the query selects, if any.
-async fn reports(
+async fn report_blocks(
     visit: &Visit<'_>,
     provider: AccountId,
     member: AccountId,
     query: &Params,
 ) -> Result<Vec<Block>> {
     let all: Vec<ProviderReport> = visit
-        .mall(Query::ProviderReports {
+        .query_mall(Query::ProviderReports {
             provider,
             member,
             at_ms: now_ms(),
@@ -76,7 +76,7 @@ async fn reports(
     };
 
     let rows: Option<Vec<ReportRow>> = visit
-        .mall(Query::ProviderReport {
+        .query_mall(Query::ProviderReport {
             provider,
             member,
             until_ms: query.get("report")?,
@@ -90,7 +90,7 @@ async fn reports(
         )
     })?;
 
-    let (rows, links) = paged(rows.into_iter(), "/providers", query)?;
+    let (rows, links) = paginate(rows.into_iter(), "/providers", query)?;
     let name = |name: Option<String>, level| {
         words(name.unwrap_or(if detail < level {
             tr!("All")
@@ -126,8 +126,8 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         )
     })?;
 
-    let all: Vec<DataProvider> = visit.mall(Query::Providers).await?;
-    let sharing: Option<AccountId> = visit.mall(Query::Sharing(member)).await?;
+    let all: Vec<DataProvider> = visit.query_mall(Query::Providers).await?;
+    let sharing: Option<AccountId> = visit.query_mall(Query::Sharing(member)).await?;
     let rows = all.iter().map(
         |DataProvider {
              account, prices, ..
@@ -166,10 +166,13 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         Block::text("A provider's report sums the sales of the shops that have opted in. Figures are rounded, and groups of fewer than 20 buyers are left out."),
         Block::table(("providers", "Nothing is listed here."), ["data_provider", "total", "by_category", "by_product"], rows),
         Block::Facts(sharing.map(|provider| ("you_share_with", visit.names.account_cell(&provider))).into_iter().collect()),
-        visit.forms(&forms, ""),
+        visit.form_links(&forms, ""),
     ]);
     Ok(match query.optional("provider")? {
-        Some(provider) => page.section("Report", reports(visit, provider, member, query).await?),
+        Some(provider) => page.section(
+            "Report",
+            report_blocks(visit, provider, member, query).await?,
+        ),
         None => page,
     })
 }

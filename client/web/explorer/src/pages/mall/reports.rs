@@ -12,7 +12,7 @@ use crate::cells::{self, count, point, words};
 use crate::error::{Result, denied, invalid, unavailable};
 use crate::http::{Params, Reply};
 use crate::language::word;
-use crate::pages::path::paged;
+use crate::pages::path::paginate;
 use crate::site::Visit;
 
 async fn read_sales_report(
@@ -20,7 +20,7 @@ async fn read_sales_report(
     merchant: AccountId,
     query: &Params,
 ) -> Result<SalesReport> {
-    visit.require(Audience::Account(merchant))?;
+    visit.require_audience(Audience::Account(merchant))?;
     let days = Day::range(query.optional("from")?, query.optional("to")?, now_ms());
     if days.is_empty() {
         return Err(invalid("the first day is after the last one"));
@@ -35,7 +35,11 @@ async fn read_sales_report(
     .await?)
 }
 
-pub(super) async fn csv(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Reply> {
+pub(super) async fn sales_csv(
+    visit: &Visit<'_>,
+    merchant: AccountId,
+    query: &Params,
+) -> Result<Reply> {
     let bytes = read_sales_report(visit, merchant, query)
         .await?
         .csv()
@@ -46,7 +50,7 @@ pub(super) async fn csv(visit: &Visit<'_>, merchant: AccountId, query: &Params) 
     ))
 }
 
-pub(super) async fn sales(
+pub(super) async fn sales_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
@@ -88,7 +92,7 @@ pub(super) async fn sales(
         ),
     ];
 
-    let (rows, links) = paged(rows.into_iter(), &path, query)?;
+    let (rows, links) = paginate(rows.into_iter(), &path, query)?;
     let rows = rows.into_iter().map(|row| {
         [
             words(row.day),
@@ -131,7 +135,7 @@ pub(super) async fn sales(
         .section("Rows", [table, links, export]))
 }
 
-pub(super) async fn market(
+pub(super) async fn market_reports_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
@@ -139,7 +143,7 @@ pub(super) async fn market(
     let page = console_page(visit, &merchant, "Market reports")?;
     let path = format!("{}/reports", shop_path(&merchant));
     let all: Vec<Report> = visit
-        .mall(Query::Reports {
+        .query_mall(Query::Reports {
             merchant,
             at_ms: now_ms(),
         })
@@ -190,7 +194,9 @@ pub(super) async fn market(
     let Some(until_ms) = query.optional("report")? else {
         return Ok(page);
     };
-    let groups: Option<Vec<Group>> = visit.mall(Query::Report { merchant, until_ms }).await?;
+    let groups: Option<Vec<Group>> = visit
+        .query_mall(Query::Report { merchant, until_ms })
+        .await?;
     let groups = groups.ok_or_else(|| {
         denied(
             "the merchant has not bought this report",

@@ -8,15 +8,15 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
 use super::frame::buyer_page;
-use crate::cells::{self, count, name_of, words};
+use crate::cells::{self, count, variant_label, words};
 use crate::error::Result;
 use crate::http::Params;
-use crate::names::grouped;
+use crate::names::format_with_separators;
 use crate::site::Visit;
 
 fn wmall_cell(units: u64) -> Cell {
     Cell::new(
-        format!("{} WMALL", grouped(units, WMALL_DECIMALS)),
+        format!("{} WMALL", format_with_separators(units, WMALL_DECIMALS)),
         units.to_string(),
     )
     .class("number")
@@ -26,7 +26,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let own = visit.viewer.accounts.first().copied();
     let mut page = buyer_page(visit, "Invitations and rewards");
     if let Some(account) = query.optional("account")?.or(own) {
-        visit.require(Audience::Account(account))?;
+        visit.require_audience(Audience::Account(account))?;
         let contributor: Contributor = visit.query(queries::Contributor { account }).await?;
 
         let invitation = match visit.site.service.get() {
@@ -56,7 +56,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             statement.lines.iter().map(|line| {
                 [
                     words(&statement.month),
-                    words(name_of(line.heading)),
+                    words(variant_label(line.heading)),
                     count(line.count),
                     Cell::text(line.amount()).class("number"),
                 ]
@@ -77,7 +77,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                             .chain(referrer)
                             .collect(),
                     ),
-                    visit.forms(&forms, ""),
+                    visit.form_links(&forms, ""),
                 ],
             )
             .section(
@@ -99,7 +99,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     ]
     .map(|(pool, fund)| {
         [
-            words(name_of(pool)),
+            words(variant_label(pool)),
             wmall_cell(fund.budget),
             wmall_cell(fund.spent),
             wmall_cell(fund.available()),
@@ -112,6 +112,6 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         Block::text("Sellers, customers, communities and referrers earn WMALL from each fee. The rate falls over time."),
         Block::Facts(vec![("reward_rate", Cell::text(crate::words::percent(overview.rate_bps.into())))]),
         Block::table(("funds", ""), ["allocation", "budget", "rewarded", "left_to_earn"], rows),
-        visit.forms(if is_member { &["start_campaign", "fund_rewards"] } else { &[] }, ""),
+        visit.form_links(if is_member { &["start_campaign", "fund_rewards"] } else { &[] }, ""),
     ]))
 }

@@ -9,15 +9,15 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field, show_time};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{console_page, forms, location, shop_path};
-use crate::cells::{self, badge, count, name_of, point, words};
+use super::frame::{console_page, merchant_form_links, shop_path, stock_location_cell};
+use crate::cells::{self, badge, count, point, variant_label, words};
 use crate::error::Result;
 use crate::http::Params;
 use crate::language::tr;
-use crate::pages::path::ROWS;
+use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
 
-pub(super) fn delivery_methods(policy: &Policy) -> Block {
+pub(super) fn delivery_methods_table(policy: &Policy) -> Block {
     let rows = policy.methods.iter().map(|one| {
         let kind = if one.is_pickup {
             Fulfilment::Pickup
@@ -26,10 +26,10 @@ pub(super) fn delivery_methods(policy: &Policy) -> Block {
         };
         [
             words(&one.name),
-            words(name_of(kind)),
+            words(variant_label(kind)),
             point(one.fee),
             one.free_from.map_or_else(cells::none, point),
-            location(&one.location),
+            stock_location_cell(&one.location),
         ]
     });
 
@@ -48,7 +48,7 @@ pub(super) fn delivery_methods(policy: &Policy) -> Block {
 
 /// Returns a row for `Block::Facts` that says whom a shop sells to: anyone, or only verified
 /// buyers.
-pub(super) async fn eligible_buyers(
+pub(super) async fn eligible_buyers_fact(
     visit: &Visit<'_>,
     policy: &Policy,
 ) -> Result<(&'static str, Cell)> {
@@ -84,15 +84,15 @@ fn next_page_link(
     )
 }
 
-pub(super) async fn policy(
+pub(super) async fn delivery_and_promotions_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
     let page = console_page(visit, &merchant, "Delivery and promotions")?;
-    let policy: Policy = visit.mall(Query::Policy(merchant)).await?;
+    let policy: Policy = visit.query_mall(Query::Policy(merchant)).await?;
     let coupons: Vec<IssuedCoupon> = visit
-        .mall(Query::Coupons {
+        .query_mall(Query::Coupons {
             merchant,
             after: query.optional("after")?,
         })
@@ -100,7 +100,7 @@ pub(super) async fn policy(
 
     let rows = coupons
         .iter()
-        .take(ROWS)
+        .take(ROWS_PER_PAGE)
         .map(|IssuedCoupon { coupon, uses, .. }| {
             let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer]
                 .map(|limit| limit.map_or_else(cells::none, |limit| count(limit.into())));
@@ -132,7 +132,7 @@ pub(super) async fn policy(
     ];
 
     let facts = vec![
-        eligible_buyers(visit, &policy).await?,
+        eligible_buyers_fact(visit, &policy).await?,
         (
             "second_level",
             Cell::text(crate::words::percent(policy.second_level_bps.into())),
@@ -142,8 +142,8 @@ pub(super) async fn policy(
         .section(
             "Delivery",
             [
-                delivery_methods(&policy),
-                forms(
+                delivery_methods_table(&policy),
+                merchant_form_links(
                     visit,
                     &merchant,
                     &[
@@ -157,7 +157,7 @@ pub(super) async fn policy(
         .section(
             "Promotions",
             [
-                forms(
+                merchant_form_links(
                     visit,
                     &merchant,
                     &["set_sale_price", "issue_coupon", "end_coupon"],
@@ -168,8 +168,8 @@ pub(super) async fn policy(
                     "selling",
                     query,
                     coupons
-                        .get(ROWS)
-                        .map(|_| coupons[ROWS - 1].coupon.code.clone()),
+                        .get(ROWS_PER_PAGE)
+                        .map(|_| coupons[ROWS_PER_PAGE - 1].coupon.code.clone()),
                 ),
             ],
         )
@@ -177,12 +177,12 @@ pub(super) async fn policy(
             "Conditions",
             [
                 Block::Facts(facts),
-                forms(visit, &merchant, &["change_conditions"]),
+                merchant_form_links(visit, &merchant, &["change_conditions"]),
             ],
         ))
 }
 
-pub(super) async fn inventory(
+pub(super) async fn inventory_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
@@ -191,7 +191,7 @@ pub(super) async fn inventory(
     let only_sku: Option<String> = query.optional("sku")?;
 
     let first: Vec<Offer> = visit
-        .mall(Query::Catalogue {
+        .query_mall(Query::Catalogue {
             merchant,
             from: 0,
             at_ms: now_ms(),
@@ -202,16 +202,18 @@ pub(super) async fn inventory(
             first
                 .into_iter()
                 .flat_map(|offer| offer.product.skus)
-                .take(ROWS)
+                .take(ROWS_PER_PAGE)
                 .collect()
         },
         |sku| vec![sku],
     );
-    let levels: Vec<LocalStock> = visit.mall(Query::Inventory { merchant, skus }).await?;
+    let levels: Vec<LocalStock> = visit
+        .query_mall(Query::Inventory { merchant, skus })
+        .await?;
     let levels = levels.iter().map(|one| {
         [
             words(&one.sku),
-            location(&one.location),
+            stock_location_cell(&one.location),
             count(one.stock.available),
             count(one.stock.reserved),
             count(one.stock.sold),
@@ -219,7 +221,7 @@ pub(super) async fn inventory(
     });
 
     let records: Vec<StockRecord> = visit
-        .mall(Query::StockRecords {
+        .query_mall(Query::StockRecords {
             merchant,
             before: query.optional("after")?,
         })
@@ -241,7 +243,7 @@ pub(super) async fn inventory(
             [
                 cells::time(record.at_ms),
                 words(&kind),
-                location(&record.location),
+                stock_location_cell(&record.location),
                 words(&line.sku),
                 count(line.quantity.into()),
                 count(line.before),
@@ -267,7 +269,7 @@ pub(super) async fn inventory(
         .section(
             "",
             [
-                forms(visit, &merchant, &["record_stock", "set_locations"]),
+                merchant_form_links(visit, &merchant, &["record_stock", "set_locations"]),
                 query.filter_form(format!("{}/inventory", shop_path(&merchant)), [sku], "Show"),
                 Block::table(
                     ("stock", "Nothing is listed here."),
@@ -292,7 +294,7 @@ pub(super) async fn inventory(
         ))
 }
 
-pub(super) async fn customers(
+pub(super) async fn customers_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
@@ -300,13 +302,13 @@ pub(super) async fn customers(
     let page = console_page(visit, &merchant, "Customers")?;
     let all: Vec<ShopCustomer> = match query.optional("buyer")? {
         Some(buyer) => visit
-            .mall::<Option<_>>(Query::Customer { merchant, buyer })
+            .query_mall::<Option<_>>(Query::Customer { merchant, buyer })
             .await?
             .into_iter()
             .collect(),
         None => {
             visit
-                .mall(Query::Customers {
+                .query_mall(Query::Customers {
                     merchant,
                     after: query.optional("after")?,
                 })
@@ -314,7 +316,7 @@ pub(super) async fn customers(
         }
     };
 
-    let rows = all.iter().take(ROWS).map(|one| {
+    let rows = all.iter().take(ROWS_PER_PAGE).map(|one| {
         let buyer = one.account.address();
         let link = |text, href| {
             if visit.can_sign {
@@ -374,7 +376,8 @@ pub(super) async fn customers(
                 &merchant,
                 "customers",
                 query,
-                all.get(ROWS).map(|_| all[ROWS - 1].account.address()),
+                all.get(ROWS_PER_PAGE)
+                    .map(|_| all[ROWS_PER_PAGE - 1].account.address()),
             ),
         ],
     ))

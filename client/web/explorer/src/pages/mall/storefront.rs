@@ -12,11 +12,11 @@ use wmall_proto::FileId;
 use wmall_runtime::clock::now_ms;
 use wmall_till::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};
 
-use super::frame::{self, buyer_page, rating};
+use super::frame::{self, buyer_page, rating_cell};
 use crate::cells::{self, badge, count, words};
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
-use crate::language::{tr, verbatim};
+use crate::language::{protect_from_translation, tr};
 use crate::names::point;
 use crate::site::Visit;
 
@@ -26,11 +26,11 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Copies the `ref` query parameter, which names the buyer's referrer, so that links can pass it on
 /// to the next page.
-fn referral(query: &Params) -> Params {
+fn referral_params(query: &Params) -> Params {
     Params([("ref".into(), query.text("ref").into())].into())
 }
 
-pub(crate) fn cards(
+pub(crate) fn product_cards(
     visit: &Visit<'_>,
     labels: (&'static str, &'static str),
     offers: &[Offer],
@@ -50,7 +50,8 @@ pub(crate) fn cards(
 
         let mut facts = vec![(
             "product",
-            name.class("words").link(referral(query).url(&path, &[])),
+            name.class("words")
+                .link(referral_params(query).url(&path, &[])),
         )];
         facts.extend(
             variants
@@ -60,8 +61,8 @@ pub(crate) fn cards(
                 .map(|price| ("lowest_price", cells::point(price))),
         );
         facts.extend([
-            ("shop", frame::shop(visit, &product.merchant)),
-            ("rating", rating(product.ratings)),
+            ("shop", frame::shop_cell(visit, &product.merchant)),
+            ("rating", rating_cell(product.ratings)),
         ]);
         facts.extend(bid.map(|_| {
             (
@@ -100,13 +101,13 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             ..Search::default()
         };
     let title = search.merchant.map_or("Mall".into(), |merchant| {
-        verbatim(&visit.names.name_or_address(&merchant))
+        protect_from_translation(&visit.names.name_or_address(&merchant))
     });
 
-    let Results { offers, next } = visit.mall(Query::Search(search)).await?;
-    let categories: Vec<Category> = visit.mall(Query::Categories).await?;
+    let Results { offers, next } = visit.query_mall(Query::Search(search)).await?;
+    let categories: Vec<Category> = visit.query_mall(Query::Categories).await?;
     let banners: Vec<Offer> = if is_front {
-        visit.mall(Query::Banners { at_ms: now_ms() }).await?
+        visit.query_mall(Query::Banners { at_ms: now_ms() }).await?
     } else {
         Vec::new()
     };
@@ -129,7 +130,10 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let mut page =
         buyer_page(visit, title).section("", [query.filter_form("/mall", fields, "Find products")]);
     if !banners.is_empty() {
-        page = page.section("Featured", [cards(visit, ("banners", ""), &banners, query)]);
+        page = page.section(
+            "Featured",
+            [product_cards(visit, ("banners", ""), &banners, query)],
+        );
     }
     let order = Block::text(
         "Products are ranked by rating. Advertisements come first, ranked by bid times rating.",
@@ -137,16 +141,16 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     Ok(page.section(
         "Products",
         [
-            cards(visit, ("products", "No product matches."), &offers, query),
+            product_cards(visit, ("products", "No product matches."), &offers, query),
             Block::Links(more.into_iter().collect()),
             order,
         ],
     ))
 }
 
-pub(crate) async fn offer(visit: &Visit<'_>, id: u32) -> Result<Offer> {
+pub(crate) async fn fetch_offer(visit: &Visit<'_>, id: u32) -> Result<Offer> {
     let found: Option<Offer> = visit
-        .mall(Query::Product {
+        .query_mall(Query::Product {
             id,
             at_ms: now_ms(),
         })
@@ -169,10 +173,10 @@ async fn read_from_store(
     .ok()
 }
 
-pub(super) async fn image(visit: &Visit<'_>, product: u32, index: usize) -> Result<Reply> {
+pub(super) async fn product_image(visit: &Visit<'_>, product: u32, index: usize) -> Result<Reply> {
     let missing =
         || not_found("the store has no such image").hint("The merchant can import it again.");
-    let id = *offer(visit, product)
+    let id = *fetch_offer(visit, product)
         .await?
         .product
         .details
@@ -189,13 +193,13 @@ pub(crate) async fn description_text(visit: &Visit<'_>, id: FileHash) -> Option<
     String::from_utf8(read_from_store(visit, id, MAX_DESCRIPTION_BYTES).await?).ok()
 }
 
-async fn description(visit: &Visit<'_>, id: FileHash) -> Vec<Block> {
+async fn description_blocks(visit: &Visit<'_>, id: FileHash) -> Vec<Block> {
     let text = description_text(visit, id).await;
     let text = text.unwrap_or_else(|| tr!("The description cannot be read from the store now."));
     let paragraphs = text
         .lines()
         .filter(|line| !line.trim().is_empty())
-        .map(verbatim)
+        .map(protect_from_translation)
         .map(Block::Text);
     paragraphs
         .chain([Block::Facts(vec![(
@@ -216,11 +220,11 @@ fn purchase_blocks(
     }: &Offer,
     query: &Params,
 ) -> Vec<Block> {
-    if !visit.can_sign && visit.has_app() {
+    if !visit.can_sign && visit.supports_phone_wallet() {
         let product = product.id.to_string();
         return vec![Block::Links(vec![(
             "buy_in_your_wallet",
-            referral(query).url("/app/#product", &[("id", &product)]),
+            referral_params(query).url("/app/#product", &[("id", &product)]),
         )])];
     }
     if !visit.can_sign {
@@ -269,29 +273,31 @@ fn purchase_blocks(
     ]
 }
 
-pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Result<Document> {
-    let offer = offer(visit, id).await?;
+pub(super) async fn product_page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<Document> {
+    let offer = fetch_offer(visit, id).await?;
     let product = &offer.product;
     let details = &offer.product.details;
 
     let path = format!("/mall/products/{id}");
     let category = Params::default().url("/mall", &[("category", &details.category)]);
     let mut facts = vec![
-        ("shop", frame::shop(visit, &product.merchant)),
+        ("shop", frame::shop_cell(visit, &product.merchant)),
         ("category", words(&details.category).link(category)),
-        ("rating", rating(product.ratings)),
+        ("rating", rating_cell(product.ratings)),
         (
             "return_period",
             Cell::new(tr!("{} days", details.return_days), details.return_days),
         ),
     ];
 
-    if let Some(Shop { terms, ratings, .. }) = visit.mall(Query::Shop(product.merchant)).await? {
-        facts.push(("shop_rating", rating(ratings)));
+    if let Some(Shop { terms, ratings, .. }) =
+        visit.query_mall(Query::Shop(product.merchant)).await?
+    {
+        facts.push(("shop_rating", rating_cell(ratings)));
         facts.extend((terms.earn > 0).then(|| {
             (
                 "earned_per_point",
-                Cell::text(visit.names.points(&product.merchant, terms.earn)),
+                Cell::text(visit.names.format_points(&product.merchant, terms.earn)),
             )
         }));
         let own = visit
@@ -369,12 +375,12 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
         variants,
     );
 
-    let mut page = buyer_page(visit, verbatim(&details.name))
+    let mut page = buyer_page(visit, protect_from_translation(&details.name))
         .half("", about)
         .half("Buy", purchase_blocks(visit, &offer, query))
         .section("Variants", [variants]);
     if let Some(id) = details.description {
-        page = page.section("Description", description(visit, id).await);
+        page = page.section("Description", description_blocks(visit, id).await);
     }
     if visit.has_protocol_4() {
         page = page.section("Shop", shop_terms(visit, product.merchant).await?);
@@ -382,7 +388,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
 
     let ids = visit.site.bought_together(product).await;
     let mut others =
-        futures_util::future::try_join_all(ids.into_iter().map(|id| self::offer(visit, id)))
+        futures_util::future::try_join_all(ids.into_iter().map(|id| self::fetch_offer(visit, id)))
             .await?;
     others.retain(|other| other.is_for_sale);
     Ok(if others.is_empty() {
@@ -390,16 +396,21 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
     } else {
         page.section(
             "Often bought together",
-            [cards(visit, ("bought_together", ""), &others, query)],
+            [product_cards(
+                visit,
+                ("bought_together", ""),
+                &others,
+                query,
+            )],
         )
     })
 }
 
 async fn shop_terms(visit: &Visit<'_>, merchant: wmall_ledger::AccountId) -> Result<[Block; 3]> {
-    let policy: Policy = visit.mall(Query::Policy(merchant)).await?;
+    let policy: Policy = visit.query_mall(Query::Policy(merchant)).await?;
     let facts = vec![
-        frame::credit_fact(visit.mall(Query::ShopRating(merchant)).await?),
-        super::selling::eligible_buyers(visit, &policy).await?,
+        frame::credit_rating_fact(visit.query_mall(Query::ShopRating(merchant)).await?),
+        super::selling::eligible_buyers_fact(visit, &policy).await?,
     ];
     let write = visit.can_sign.then(|| {
         (
@@ -409,7 +420,7 @@ async fn shop_terms(visit: &Visit<'_>, merchant: wmall_ledger::AccountId) -> Res
     });
     Ok([
         Block::Facts(facts),
-        super::selling::delivery_methods(&policy),
+        super::selling::delivery_methods_table(&policy),
         Block::Links(write.into_iter().collect()),
     ])
 }

@@ -8,7 +8,7 @@ use wmall_ledger::AssetId;
 use wmall_pages::Field;
 
 pub(super) use self::council::{
-    about_decision, admit_member, review_decision, set_parameter, set_status,
+    admit_member, authorise_and_explain_decision, review_decision, set_parameter, set_status,
 };
 pub(super) use self::recovery::{keep_my_key, name_guardians, recover_account};
 use super::fields::{address, number, reference, text};
@@ -72,7 +72,7 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> FormResult {
     assets.sort_by_cached_key(|asset| {
         (
             names.program_of(*asset).is_none(),
-            names.point() != Some(*asset),
+            names.point_asset_id() != Some(*asset),
         )
     });
     form.form.button = "Continue";
@@ -85,7 +85,7 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> FormResult {
     let options = payees.iter().map(|payee| {
         (
             payee.address(),
-            crate::language::verbatim(&names.name_or_address(payee)),
+            crate::language::protect_from_translation(&names.name_or_address(payee)),
         )
     });
     let payee = form.field(Field::select("merchant", "Pay to", options));
@@ -111,7 +111,10 @@ pub(super) async fn pay_request(form: &mut Dialog<'_>) -> FormResult {
     form.form.button = "Continue";
     let field = Field::new("textarea", "request", "Payment request").hint("It starts with wmall:");
     let [request] = form.ask("Pay a request", "", [field])?;
-    Ok(Intent::Show(request::read(form.visit, request.text())?))
+    Ok(Intent::Show(request::redirect_to_payment_form(
+        form.visit,
+        request.text(),
+    )?))
 }
 
 pub(super) async fn sign_in_to_explorer(form: &mut Dialog<'_>) -> FormResult {
@@ -122,7 +125,10 @@ pub(super) async fn sign_in_to_explorer(form: &mut Dialog<'_>) -> FormResult {
         about,
         [Field::new("textarea", "challenge", "Challenge")],
     )?;
-    Ok(Intent::Show(home::sign_in(form.key, challenge.text())?))
+    Ok(Intent::Show(home::challenge_response_page(
+        form.key,
+        challenge.text(),
+    )?))
 }
 
 pub(super) async fn grant_allowance(form: &mut Dialog<'_>) -> FormResult {

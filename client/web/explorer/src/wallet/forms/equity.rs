@@ -28,7 +28,10 @@ async fn place_order(
     about: &'static str,
 ) -> FormResult {
     let names = &form.visit.names;
-    let traded = names.wmall().into_iter().chain(form.points());
+    let traded = names
+        .wmall_asset_id()
+        .into_iter()
+        .chain(form.points_assets());
     let fields = [
         Field::select(
             "asset",
@@ -54,7 +57,7 @@ async fn place_order(
     Ok(Intent::Act(
         market::Act::Place {
             terms,
-            valid_for_ms: days.days()?,
+            valid_for_ms: days.days_as_ms()?,
             reference: form.reference(),
         }
         .body(),
@@ -177,7 +180,7 @@ pub(super) async fn elect(form: &mut Dialog<'_>) -> FormResult {
 
     let chosen: BTreeSet<_> = choices
         .into_iter()
-        .filter_map(Input::filled)
+        .filter_map(Input::non_empty)
         .map(Input::get)
         .collect::<Result<_>>()?;
     if chosen.is_empty() {

@@ -10,7 +10,7 @@ use wmall_pages::Field;
 use super::fields::{number, text};
 use crate::cells;
 use crate::error::invalid;
-use crate::language::{tr, verbatim};
+use crate::language::{protect_from_translation, tr};
 use crate::names;
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
 
@@ -21,7 +21,10 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
         Field::select(
             "method",
             "Method",
-            contract.methods.iter().map(|name| (name, verbatim(name))),
+            contract
+                .methods
+                .iter()
+                .map(|name| (name, protect_from_translation(name))),
         ),
         Field::new("textarea", "arguments", "Arguments")
             .optional()
@@ -32,10 +35,10 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
             "Asset",
             form.asset_options(
                 names
-                    .point()
+                    .point_asset_id()
                     .into_iter()
-                    .chain(names.wmall())
-                    .chain(form.points())
+                    .chain(names.wmall_asset_id())
+                    .chain(form.points_assets())
                     .collect(),
             ),
         )
@@ -48,7 +51,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
     )?;
 
     let mut funds = None;
-    if let Some(amount) = amount.filled() {
+    if let Some(amount) = amount.non_empty() {
         let info = form.chain.asset_by_symbol(asset.text()).await?;
         funds = Some(Funds {
             asset: info.id,
@@ -71,7 +74,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
     };
 
     form.facts
-        .push(("owner", form.visit.account(&contract.owner)));
+        .push(("owner", form.visit.account_link(&contract.owner)));
     Ok(Intent::Act(
         form.chain
             .contract_call(call, form.key.account(), form.reference())
@@ -79,7 +82,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
     ))
 }
 
-fn evm_address() -> Field {
+fn evm_address_field() -> Field {
     text("to", "EVM address").hint("It starts with 0x.")
 }
 
@@ -88,7 +91,7 @@ pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> FormResult {
     let [to, amount] = form.ask(
         "Send to the EVM chain",
         about,
-        [evm_address(), number("amount", "Amount in WMALL")],
+        [evm_address_field(), number("amount", "Amount in WMALL")],
     )?;
 
     Ok(Intent::Act(
@@ -107,19 +110,19 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> FormResult {
     let gateways = all.vaults.iter().map(|vault| {
         (
             vault.gateway.address(),
-            verbatim(&form.visit.names.name_or_address(&vault.gateway)),
+            protect_from_translation(&form.visit.names.name_or_address(&vault.gateway)),
         )
     });
     let fields = [
         Field::select("gateway", "Gateway", gateways),
-        evm_address(),
+        evm_address_field(),
         number("amount", "Amount in POINT"),
     ];
     let about =
         "The gateway pays at its vault's fixed price. If it declines, the POINT returns to you.";
     let [gateway, to, amount] = form.ask("Withdraw stablecoin", about, fields)?;
 
-    let units = amount.point()?;
+    let units = amount.point_units()?;
     form.facts.push((
         "withdrawal_fee",
         cells::point(form.chain.withdrawal_fee(units).await?),
@@ -146,7 +149,7 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> FormResult {
         ("coin", cells::id(quote.coin)),
         (
             "coins_per_point",
-            cells::words(names::grouped(quote.price, quote.decimals)),
+            cells::words(names::format_with_separators(quote.price, quote.decimals)),
         ),
     ]);
 

@@ -36,7 +36,7 @@ pub(super) fn reference() -> Field {
 }
 
 /// The fields for [`file_options`].
-pub(super) fn file_format() -> [Field; 3] {
+pub(super) fn file_format_fields() -> [Field; 3] {
     let marks = [
         ("", "Detect"),
         ("point", "Point: 1,234.50"),
@@ -62,7 +62,7 @@ pub(super) fn file_options([decimal, encoding, sheet]: [Input<'_>; 3]) -> Result
 
 impl Dialog<'_> {
     /// Returns the asset ids of all merchants' loyalty points, sorted.
-    pub(super) fn points(&self) -> Vec<AssetId> {
+    pub(super) fn points_assets(&self) -> Vec<AssetId> {
         let mut all = Vec::from_iter(
             self.visit
                 .names
@@ -132,7 +132,7 @@ impl Dialog<'_> {
         .map(|member| {
             (
                 member.account.address(),
-                crate::language::verbatim(&member.name),
+                crate::language::protect_from_translation(&member.name),
             )
         })
         .collect()
@@ -140,7 +140,7 @@ impl Dialog<'_> {
 
     /// Looks up a merchant's loyalty program by the symbol of its points. The result is verified
     /// with a proof.
-    pub(super) async fn program(&self, symbol: Input<'_>) -> Result<Program> {
+    pub(super) async fn program_by_symbol(&self, symbol: Input<'_>) -> Result<Program> {
         let merchant = self
             .chain
             .merchant_by_symbol(symbol.text())

@@ -41,8 +41,8 @@ pub(super) async fn start_campaign(form: &mut Dialog<'_>) -> FormResult {
     let campaign = Campaign {
         community: community.units(WMALL_DECIMALS)?,
         marketing: marketing.units(WMALL_DECIMALS)?,
-        rate_bps: rate.percent()?,
-        half_life_ms: half_life.days()?,
+        rate_bps: rate.percent_as_bps()?,
+        half_life_ms: half_life.days_as_ms()?,
         price: price.units(PRICE_DECIMALS)?,
     };
     Ok(Intent::Decide(Act::Start(campaign).body()))
@@ -65,7 +65,7 @@ pub(super) async fn fund_rewards(form: &mut Dialog<'_>) -> FormResult {
 
     let pool = pool.choice()?;
     let units = amount
-        .filled()
+        .non_empty()
         .map(|amount| amount.units(WMALL_DECIMALS))
         .transpose()?;
     Ok(Intent::Act(

@@ -11,15 +11,15 @@ use wmall_ledger::{AccountId, AssetId};
 use wmall_pages::{Cell, Field};
 use wmall_till::{Export, ExportOptions, Profile, member_number};
 
-use super::core::about_decision;
-use super::fields::{address, file, file_format, file_options, number, reference, text};
+use super::core::authorise_and_explain_decision;
+use super::fields::{address, file, file_format_fields, file_options, number, reference, text};
 use crate::cells::{self, count};
 use crate::error::{Result, denied, invalid, invalid_file, not_found_as_invalid, unavailable};
 use crate::language::tr;
 use crate::names::point;
 use crate::wallet::actions::{ActionPlan, Review};
 use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
-use crate::wallet::mall::import::findings;
+use crate::wallet::mall::import::parsing_facts;
 
 /// Returns the merchant that the URL names, or else the first merchant that the caller is or works
 /// for. Fails if the caller may not see that merchant's account.
@@ -36,7 +36,7 @@ fn selected_merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
     let merchant = merchant.or(form.visit.merchants().next().copied());
 
     form.visit
-        .require(merchant.map_or(Audience::Auditors, Audience::Account))?;
+        .require_audience(merchant.map_or(Audience::Auditors, Audience::Account))?;
     Ok(merchant.unwrap_or(first))
 }
 
@@ -47,7 +47,7 @@ async fn selected_program(form: &mut Dialog<'_>) -> Result<Program> {
         .map_err(not_found_as_invalid)
 }
 
-fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
+fn require_merchant_key(form: &mut Dialog<'_>) -> Result<()> {
     let denied = denied(
         "only the merchant's own key manages its staff and its return period",
         "Open the wallet with that key.",
@@ -62,7 +62,7 @@ fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
 /// Returns the secret with which the merchant hashes its customers' member numbers. Tries the
 /// configured secret and then the one derived from the wallet's key, and accepts the first whose
 /// fingerprint is the one in `program`.
-fn secret_of(form: &Dialog<'_>, program: &Program) -> Result<MemberSecret> {
+fn member_secret_for(form: &Dialog<'_>, program: &Program) -> Result<MemberSecret> {
     let mut known = form
         .member_secret
         .cloned()
@@ -79,14 +79,14 @@ fn member_id(form: &mut Dialog<'_>, program: &Program, number: Input<'_>) -> Res
         .map_err(invalid)?
         .ok_or_else(|| invalid("the member number is empty"))?;
     form.facts.push(("member_number", cells::words(number)));
-    Ok(secret_of(form, program)?.exact_member(number))
+    Ok(member_secret_for(form, program)?.exact_member(number))
 }
 
 fn receipt_field(label: &'static str) -> Field {
     text("reference", label).hint("Each number counts once, so it is safe to repeat.")
 }
 
-fn record_entry(merchant: AccountId, reference: Input<'_>, change: Change) -> FormResult {
+fn till_entry_intent(merchant: AccountId, reference: Input<'_>, change: Change) -> FormResult {
     let entries = vec![Entry {
         reference: reference.get()?,
         change,
@@ -97,7 +97,11 @@ fn record_entry(merchant: AccountId, reference: Input<'_>, change: Change) -> Fo
 }
 
 pub(super) async fn convert(form: &mut Dialog<'_>) -> FormResult {
-    let tradable = Vec::from_iter(form.points().into_iter().chain(form.visit.names.point()));
+    let tradable = Vec::from_iter(
+        form.points_assets()
+            .into_iter()
+            .chain(form.visit.names.point_asset_id()),
+    );
     let fields = [
         Field::select(
             "from",
@@ -122,7 +126,7 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> FormResult {
                 .id,
         ) != point
         {
-            *side = Some(form.program(symbol).await?);
+            *side = Some(form.program_by_symbol(symbol).await?);
         }
     }
 
@@ -164,7 +168,8 @@ pub(super) async fn redeem(form: &mut Dialog<'_>) -> FormResult {
     let asset = Field::select(
         "asset",
         "Points",
-        form.asset_options_with_balances(form.points()).await?,
+        form.asset_options_with_balances(form.points_assets())
+            .await?,
     );
     let fields = [asset, number("amount", "Amount"), reference()];
     let [asset, amount, reference] =
@@ -172,7 +177,7 @@ pub(super) async fn redeem(form: &mut Dialog<'_>) -> FormResult {
 
     let Program {
         merchant, decimals, ..
-    } = form.program(asset).await?;
+    } = form.program_by_symbol(asset).await?;
     let units = amount.units(decimals)?;
     Ok(Intent::Act(
         points::Act::Redeem {
@@ -200,7 +205,7 @@ pub(super) async fn withdraw(form: &mut Dialog<'_>) -> FormResult {
     let about = "Ask a gateway to pay out POINT as money. If it does not pay in time, the POINT returns to you.";
     let [gateway, amount, reference] = form.ask("Withdraw", about, fields)?;
 
-    let units = amount.point()?;
+    let units = amount.point_units()?;
     let reference = reference.or_new_reference();
     form.facts.push((
         "withdrawal_fee",
@@ -222,13 +227,13 @@ pub(super) async fn link_membership(form: &mut Dialog<'_>) -> FormResult {
     let fields = [Field::select(
         "asset",
         "Merchant",
-        form.asset_options(form.points()),
+        form.asset_options(form.points_assets()),
     )];
     let [asset] = form.ask("Link a membership", about, fields)?;
 
     Ok(Intent::Act(
         points::Act::AcceptLink {
-            merchant: form.program(asset).await?.merchant,
+            merchant: form.program_by_symbol(asset).await?.merchant,
         }
         .body(),
     ))
@@ -252,7 +257,7 @@ pub(super) async fn award(form: &mut Dialog<'_>) -> FormResult {
             false => Customer::Member(member_id(form, &program, customer)?),
         };
 
-    record_entry(
+    till_entry_intent(
         program.merchant,
         reference,
         Change::Award {
@@ -278,7 +283,7 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> FormResult {
         form.ask("Refund a sale", "Take back the points of a sale.", fields)?;
 
     let units = amount
-        .filled()
+        .non_empty()
         .map(|amount| amount.units(decimals))
         .transpose()?;
     let sale: String = sale.get()?;
@@ -292,12 +297,12 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> FormResult {
         form.facts.extend(left.map(|left| {
             (
                 "points",
-                Cell::text(form.visit.names.points(&merchant, left)),
+                Cell::text(form.visit.names.format_points(&merchant, left)),
             )
         }));
     }
 
-    record_entry(merchant, reference, Change::Reverse { sale, units })
+    till_entry_intent(merchant, reference, Change::Reverse { sale, units })
 }
 
 pub(super) async fn offer_link(form: &mut Dialog<'_>) -> FormResult {
@@ -325,7 +330,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
     let about = "A CSV or xlsx file of up to 64 MiB with the columns reference, member and amount. Rows that were recorded \
                  before do not count again.";
     let example = "Such as reference=invoice,member=customer,amount=total";
-    let [mark, encoding, sheet] = file_format();
+    let [mark, encoding, sheet] = file_format_fields();
     let tills = [
         ("default", "Any"),
         ("woocommerce", "WooCommerce"),
@@ -352,7 +357,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
     let [export, per, columns, profile, lines, format @ ..] =
         form.ask("Upload a till export", about, fields)?;
 
-    let secret = secret_of(form, &program)?;
+    let secret = member_secret_for(form, &program)?;
     let export = std::io::Cursor::new(export.file());
     let mut options = ExportOptions::default();
     options.columns = columns.optional()?.unwrap_or_default();
@@ -402,7 +407,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
         ("duplicates", count(totals.duplicates)),
         ("fee", Cell::text(crate::language::word(&fee))),
     ];
-    facts.extend(findings(&export.findings, &export.ignored_columns)?);
+    facts.extend(parsing_facts(&export.findings, &export.ignored_columns)?);
 
     let summary = tr!(
         "Record {} sales and {} refunds of {}",
@@ -435,7 +440,7 @@ pub(super) async fn set_rate(form: &mut Dialog<'_>) -> FormResult {
         exchange::Act::SetRate {
             merchant,
             price,
-            valid_for_ms: days.days()?,
+            valid_for_ms: days.days_as_ms()?,
         }
         .body(),
     ))
@@ -450,7 +455,7 @@ pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> FormResult {
         [number("amount", "Amount in POINT")],
     )?;
 
-    let units = amount.point()?;
+    let units = amount.point_units()?;
     Ok(Intent::Act(
         settlement::Act::Deposit {
             merchant,
@@ -471,7 +476,7 @@ pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> FormResult {
         [number("amount", "Amount in POINT")],
     )?;
 
-    let units = amount.point()?;
+    let units = amount.point_units()?;
     Ok(Intent::Act(
         settlement::Act::Withdraw {
             merchant,
@@ -483,7 +488,7 @@ pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn add_staff(form: &mut Dialog<'_>) -> FormResult {
-    require_own_key(form)?;
+    require_merchant_key(form)?;
     let rights = [
         ("till", "Till: awards, refunds and links"),
         ("finance", "Finance: shop, deposit and disputes"),
@@ -508,7 +513,7 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> FormResult {
         let units = limit.units(program.decimals)?;
         (units, form.visit.names.amount(program.asset, units))
     } else {
-        (limit.point()?, point(limit.point()?))
+        (limit.point_units()?, point(limit.point_units()?))
     };
     form.facts.push(("daily_limit", Cell::text(shown)));
 
@@ -523,7 +528,7 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> FormResult {
-    require_own_key(form)?;
+    require_merchant_key(form)?;
     let [account] = form.ask("Remove staff", "", [address("account", "Address")])?;
     Ok(Intent::Act(
         members::Act::Dismiss {
@@ -553,7 +558,7 @@ pub(super) async fn dispute(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn rule(form: &mut Dialog<'_>) -> FormResult {
-    form.visit.require(Audience::Governance)?;
+    form.visit.require_audience(Audience::Governance)?;
     let merchant = form.hidden("merchant")?;
     let about = "Only an arbiter may rule. The refund is at most the statement's fee.";
     let fields = [
@@ -564,7 +569,7 @@ pub(super) async fn rule(form: &mut Dialog<'_>) -> FormResult {
     let [period, refund, reason] = form.ask("Rule on a dispute", about, fields)?;
 
     let period = period.get()?;
-    let refund = refund.point()?;
+    let refund = refund.point_units()?;
     Ok(Intent::Act(
         settlement::Act::Rule {
             merchant,
@@ -577,7 +582,7 @@ pub(super) async fn rule(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> FormResult {
-    let asset = Field::select("asset", "Points", form.asset_options(form.points()));
+    let asset = Field::select("asset", "Points", form.asset_options(form.points_assets()));
     let fields = [
         asset,
         number("amount", "Ceiling in POINT"),
@@ -585,24 +590,24 @@ pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> FormResult {
     ];
     let [asset, ceiling, haircut] = form.ask(
         "List points in the basket",
-        about_decision(form).await?,
+        authorise_and_explain_decision(form).await?,
         fields,
     )?;
 
-    let merchant = form.program(asset).await?.merchant;
-    let ceiling = ceiling.point()?;
+    let merchant = form.program_by_symbol(asset).await?.merchant;
+    let ceiling = ceiling.point_units()?;
     Ok(Intent::Decide(
         reserve::Act::List {
             merchant,
             ceiling,
-            haircut_bps: haircut.percent()?,
+            haircut_bps: haircut.percent_as_bps()?,
         }
         .body(),
     ))
 }
 
 pub(super) async fn keep_awards_pending(form: &mut Dialog<'_>) -> FormResult {
-    require_own_key(form)?;
+    require_merchant_key(form)?;
     let about = "Customers cannot spend new points during your return period, so a refund can always take them back.";
     let [days] = form.ask(
         "Keep awards pending",

@@ -18,20 +18,20 @@ use crate::cells;
 use crate::error::{Result, invalid, not_found_as_invalid};
 use crate::language::tr;
 use crate::names::point;
-use crate::pages::mall::orders::{charge_facts, find, products};
+use crate::pages::mall::orders::{charge_facts, find_visible_order, product_names_and_images};
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
 use crate::wallet::mall::cart;
 use crate::wallet::mall::checkout::Checkout;
 
 /// The value of the payment option "All my points".
-const ALL_POINTS: &str = "*";
+const ALL_POINTS_OPTION: &str = "*";
 const PUBLIC_TEXT_HINT: &str = "Validators and auditors can read it, and it cannot be deleted.";
 
-fn reason() -> Field {
+fn reason_field() -> Field {
     text("reason", "Reason").hint(PUBLIC_TEXT_HINT)
 }
 
-fn bucket() -> Field {
+fn bucket_field() -> Field {
     let hint = "The store keeps descriptions in it. Buyers must not be able to write to it.";
     text("bucket", "Bucket").optional().hint(hint)
 }
@@ -59,10 +59,10 @@ fn parse_returned_goods(text: &str) -> Result<Vec<Units>> {
 }
 
 async fn load_order(form: &mut Dialog<'_>) -> Result<OrderDetails> {
-    find(form.visit, form.hidden("order")?).await
+    find_visible_order(form.visit, form.hidden("order")?).await
 }
 
-async fn update_order(
+async fn order_step_intent(
     form: &mut Dialog<'_>,
     details: &OrderDetails,
     step: mall::Step,
@@ -121,11 +121,11 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
         form.field(address).text()
     };
 
-    let mut owned = form.balances(form.points()).await?;
+    let mut owned = form.balances(form.points_assets()).await?;
     owned.retain(|(_, units)| *units > 0);
     let all = (owned.len() > 1).then(|| {
         (
-            ALL_POINTS.into(),
+            ALL_POINTS_OPTION.into(),
             "All my points, and the rest in POINT".into(),
         )
     });
@@ -152,17 +152,21 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
     )?;
 
     let buyer = form.key.account();
-    let mut lines = form.carts.current(form.chain, &buyer).await?.lines;
+    let mut lines = form
+        .carts
+        .load_and_reconcile(form.chain, &buyer)
+        .await?
+        .lines;
     lines.retain(|line| line.merchant == merchant);
     if lines.is_empty() {
         return Err(invalid("your cart has nothing of this shop").into());
     }
 
-    choices.lines = cart::units(&lines);
-    choices.reference = cart::reference(&lines);
+    choices.lines = cart::sku_quantities(&lines);
+    choices.reference = cart::order_reference(&lines);
     choices.referrer = lines.iter().rev().find_map(|line| line.referrer);
 
-    if pay_with.text() == ALL_POINTS {
+    if pay_with.text() == ALL_POINTS_OPTION {
         for (asset, units) in owned {
             let Some(merchant) = names.program_of(asset).map(|program| program.merchant) else {
                 continue;
@@ -182,9 +186,9 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
                 });
             }
         }
-    } else if let Some(symbol) = pay_with.filled() {
+    } else if let Some(symbol) = pay_with.non_empty() {
         choices.pay_with.push(PayWith {
-            merchant: form.program(symbol).await?.merchant,
+            merchant: form.program_by_symbol(symbol).await?.merchant,
             units: None,
         });
     }
@@ -230,7 +234,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
 }
 
 /// Serves the form of an order step that needs no input.
-async fn confirm_step(
+async fn confirm_order_step(
     form: &mut Dialog<'_>,
     step: mall::Step,
     title: &'static str,
@@ -238,11 +242,11 @@ async fn confirm_step(
 ) -> FormResult {
     let order = load_order(form).await?;
     let [] = form.ask(title, about, [])?;
-    update_order(form, &order, step).await
+    order_step_intent(form, &order, step).await
 }
 
 pub(super) async fn accept_order(form: &mut Dialog<'_>) -> FormResult {
-    confirm_step(
+    confirm_order_step(
         form,
         mall::Step::Accept,
         "Accept the order",
@@ -261,7 +265,7 @@ pub(super) async fn ship_order(form: &mut Dialog<'_>) -> FormResult {
             .hint(PUBLIC_TEXT_HINT)],
     )?;
 
-    update_order(
+    order_step_intent(
         form,
         &order,
         mall::Step::Ship {
@@ -276,10 +280,10 @@ pub(super) async fn reject_order(form: &mut Dialog<'_>) -> FormResult {
     let [reason] = form.ask(
         "Reject the order",
         "The buyer is refunded.",
-        [reason().optional()],
+        [reason_field().optional()],
     )?;
 
-    update_order(
+    order_step_intent(
         form,
         &order,
         mall::Step::Reject {
@@ -291,11 +295,11 @@ pub(super) async fn reject_order(form: &mut Dialog<'_>) -> FormResult {
 
 pub(super) async fn withdraw_order(form: &mut Dialog<'_>) -> FormResult {
     let about = "The order is cancelled, and you are refunded.";
-    confirm_step(form, mall::Step::Cancel, "Withdraw the order", about).await
+    confirm_order_step(form, mall::Step::Cancel, "Withdraw the order", about).await
 }
 
 pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> FormResult {
-    confirm_step(
+    confirm_order_step(
         form,
         mall::Step::Receive,
         "Confirm receipt",
@@ -314,7 +318,7 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> FormResult {
     });
 
     let order = load_order(form).await?;
-    let products = products(form.visit, &order.lines).await?;
+    let products = product_names_and_images(form.visit, &order.lines).await?;
 
     let mut choices = Vec::new();
     for ((line, (name, _)), field) in order
@@ -359,13 +363,13 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> FormResult {
     let [other, reason] = form.ask(
         "Return goods",
         "The shop refunds them when they arrive.",
-        [other, reason().optional()],
+        [other, reason_field().optional()],
     )?;
 
     let lines = parse_returned_goods(
         &Vec::from_iter(choices.iter().chain([&other]).map(|choice| choice.text())).join("\n"),
     )?;
-    update_order(
+    order_step_intent(
         form,
         &order,
         mall::Step::Return {
@@ -379,15 +383,15 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> FormResult {
 pub(super) async fn release_payment(form: &mut Dialog<'_>) -> FormResult {
     let about =
         "The shop is paid, and you can then rate the products. You give up any return or dispute.";
-    confirm_step(form, mall::Step::Close, "Release the payment", about).await
+    confirm_order_step(form, mall::Step::Close, "Release the payment", about).await
 }
 
 pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> FormResult {
     let order = load_order(form).await?;
     let about = "An arbiter decides. Without a ruling in time, the dispute lapses.";
-    let [reason] = form.ask("Dispute the order", about, [reason()])?;
+    let [reason] = form.ask("Dispute the order", about, [reason_field()])?;
 
-    update_order(
+    order_step_intent(
         form,
         &order,
         mall::Step::Dispute {
@@ -405,15 +409,15 @@ pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> FormResult {
     let [refund, penalty, reason] = form.ask(
         "Rule on the order",
         "The shop gets the rest of the payment.",
-        [refund, penalty, reason()],
+        [refund, penalty, reason_field()],
     )?;
 
-    update_order(
+    order_step_intent(
         form,
         &order,
         mall::Step::Rule {
-            refund: refund.point()?,
-            penalty: penalty.point()?,
+            refund: refund.point_units()?,
+            penalty: penalty.point_units()?,
             reason: reason.text().into(),
         },
     )
@@ -425,7 +429,7 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> FormResult {
     let unrated = order
         .lines
         .iter()
-        .zip(products(form.visit, &order.lines).await?)
+        .zip(product_names_and_images(form.visit, &order.lines).await?)
         .filter(|(line, _)| line.stars.is_none());
     let options =
         unrated.map(|(line, (name, _))| (&line.sku, format!("{name}, {}", point(line.price))));
@@ -437,7 +441,7 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> FormResult {
         [sku, stars],
     )?;
 
-    update_order(
+    order_step_intent(
         form,
         &order,
         mall::Step::Rate {
@@ -464,7 +468,7 @@ async fn refund(
         [Field::select("restock", "Returned goods", options)],
     )?;
 
-    update_order(form, &order, step(restock.get()?)).await
+    order_step_intent(form, &order, step(restock.get()?)).await
 }
 
 pub(super) async fn refund_return(form: &mut Dialog<'_>) -> FormResult {
@@ -482,7 +486,7 @@ pub(super) async fn refund_order(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn keep_goods(form: &mut Dialog<'_>) -> FormResult {
-    confirm_step(
+    confirm_order_step(
         form,
         mall::Step::WithdrawReturn,
         "Keep the goods",

@@ -13,10 +13,10 @@ use wmall_till::{Moment, parse_discount};
 use super::fields::{number, reference, text};
 use super::mall::parse_quantities;
 use crate::error::{Result, invalid};
-use crate::language::verbatim;
+use crate::language::protect_from_translation;
 use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 
-fn act(act: Act) -> FormResult {
+fn mall_intent(act: Act) -> FormResult {
     Ok(Intent::Act(act.body()))
 }
 
@@ -29,7 +29,7 @@ fn location_field(name: &'static str, label: &'static str, policy: &Policy) -> F
     let named = policy
         .locations
         .iter()
-        .map(|name| (name.clone(), verbatim(name)));
+        .map(|name| (name.clone(), protect_from_translation(name)));
     Field::select(
         name,
         label,
@@ -48,7 +48,7 @@ fn date_fields() -> [Field; 2] {
     ]
 }
 
-fn start_ms(from: Input<'_>) -> Result<u64> {
+fn parse_start_ms(from: Input<'_>) -> Result<u64> {
     Ok(from.optional::<Moment>()?.map_or(0, |from| from.start_ms))
 }
 
@@ -72,11 +72,11 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> FormResult {
     policy.set_method(DeliveryMethod {
         name: name.get()?,
         is_pickup: is_pickup.get()?,
-        fee: fee.point()?,
-        free_from: free_from.filled().map(Input::point).transpose()?,
+        fee: fee.point_units()?,
+        free_from: free_from.non_empty().map(Input::point_units).transpose()?,
         location: location.text().into(),
     });
-    act(Act::SetPolicy { merchant, policy })
+    mall_intent(Act::SetPolicy { merchant, policy })
 }
 
 pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> FormResult {
@@ -87,7 +87,7 @@ pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> FormResult 
         policy
             .methods
             .iter()
-            .map(|one| (&one.name, verbatim(&one.name))),
+            .map(|one| (&one.name, protect_from_translation(&one.name))),
     );
     let [name] = form.ask(
         "Remove delivery method",
@@ -96,7 +96,7 @@ pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> FormResult 
     )?;
 
     policy.methods.retain(|one| one.name != name.text());
-    act(Act::SetPolicy { merchant, policy })
+    mall_intent(Act::SetPolicy { merchant, policy })
 }
 
 pub(super) async fn set_locations(form: &mut Dialog<'_>) -> FormResult {
@@ -117,7 +117,7 @@ pub(super) async fn set_locations(form: &mut Dialog<'_>) -> FormResult {
         .filter(|name| !name.is_empty())
         .map(Into::into)
         .collect();
-    act(Act::SetPolicy { merchant, policy })
+    mall_intent(Act::SetPolicy { merchant, policy })
 }
 
 pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
@@ -158,8 +158,8 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
         purpose: PurposeId { owner, name },
         is_anonymous,
     });
-    policy.second_level_bps = second_level.percent()?;
-    act(Act::SetPolicy { merchant, policy })
+    policy.second_level_bps = second_level.percent_as_bps()?;
+    mall_intent(Act::SetPolicy { merchant, policy })
 }
 
 pub(super) async fn mark_service(form: &mut Dialog<'_>) -> FormResult {
@@ -171,7 +171,7 @@ pub(super) async fn mark_service(form: &mut Dialog<'_>) -> FormResult {
     );
     let [sku, is_service] = form.ask("Mark service", "", [text("sku", "SKU"), kind])?;
 
-    act(Act::SetServices {
+    mall_intent(Act::SetServices {
         merchant,
         skus: vec![sku.get()?],
         is_service: is_service.get()?,
@@ -193,15 +193,15 @@ pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> FormResult {
         fields,
     )?;
 
-    let sale = match price.filled() {
+    let sale = match price.non_empty() {
         Some(price) => Some(SalePrice {
-            price: price.point()?,
-            from_ms: start_ms(from)?,
+            price: price.point_units()?,
+            from_ms: parse_start_ms(from)?,
             until_ms: until.get::<Moment>()?.end_ms,
         }),
         None => None,
     };
-    act(Act::SetSales {
+    mall_intent(Act::SetSales {
         merchant,
         markdowns: vec![Markdown {
             sku: sku.get()?,
@@ -231,13 +231,13 @@ pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> FormResult {
     let coupon = Coupon {
         code: code.get()?,
         discount: parse_discount(discount.text()).map_err(invalid)?,
-        min_total: minimum.point()?,
-        from_ms: start_ms(from)?,
+        min_total: minimum.point_units()?,
+        from_ms: parse_start_ms(from)?,
         until_ms: until.get::<Moment>()?.end_ms,
         max_uses: max_uses.optional()?,
         per_buyer: per_buyer.optional()?,
     };
-    act(Act::SetCoupon { merchant, coupon })
+    mall_intent(Act::SetCoupon { merchant, coupon })
 }
 
 pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> FormResult {
@@ -248,7 +248,7 @@ pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> FormResult {
         [text("code", "Coupon")],
     )?;
 
-    act(Act::EndCoupon {
+    mall_intent(Act::EndCoupon {
         merchant,
         code: code.get()?,
     })
@@ -280,7 +280,7 @@ pub(super) async fn record_stock(form: &mut Dialog<'_>) -> FormResult {
     } else {
         kind.choice()?
     };
-    act(Act::Inventory {
+    mall_intent(Act::Inventory {
         merchant,
         location: location.text().into(),
         movement,
@@ -303,7 +303,7 @@ pub(super) async fn block_customer(form: &mut Dialog<'_>) -> FormResult {
         [],
     )?;
 
-    act(Act::Block {
+    mall_intent(Act::Block {
         merchant,
         buyer,
         is_blocked,
@@ -311,12 +311,12 @@ pub(super) async fn block_customer(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn share_sales(form: &mut Dialog<'_>) -> FormResult {
-    let all: Vec<DataProvider> = form.visit.mall(Query::Providers).await?;
+    let all: Vec<DataProvider> = form.visit.query_mall(Query::Providers).await?;
     let names = &form.visit.names;
     let providers = all.iter().map(|one| {
         (
             one.account.address(),
-            verbatim(&names.name_or_address(&one.account)),
+            protect_from_translation(&names.name_or_address(&one.account)),
         )
     });
     let options = [(String::new(), "Nobody".into())]
@@ -329,7 +329,7 @@ pub(super) async fn share_sales(form: &mut Dialog<'_>) -> FormResult {
         [Field::select("provider", "Data provider", options).optional()],
     )?;
 
-    act(Act::ShareSales {
+    mall_intent(Act::ShareSales {
         provider: provider.optional()?,
     })
 }
@@ -346,10 +346,10 @@ pub(super) async fn set_report_prices(form: &mut Dialog<'_>) -> FormResult {
         fields,
     )?;
 
-    act(Act::OfferReports(ReportPrices {
-        market: market.point()?,
-        category: category.point()?,
-        product: product.point()?,
+    mall_intent(Act::OfferReports(ReportPrices {
+        market: market.point_units()?,
+        category: category.point_units()?,
+        product: product.point_units()?,
     }))
 }
 
@@ -364,12 +364,12 @@ pub(super) async fn buy_provider_report(form: &mut Dialog<'_>) -> FormResult {
     )?;
 
     let detail = detail.choice()?;
-    let all: Vec<DataProvider> = form.visit.mall(Query::Providers).await?;
+    let all: Vec<DataProvider> = form.visit.query_mall(Query::Providers).await?;
     let limit = all
         .iter()
         .find(|one| one.account == provider)
         .map_or(0, |one| one.prices.of(detail));
-    act(Act::BuyProviderReport {
+    mall_intent(Act::BuyProviderReport {
         member,
         provider,
         until_ms,

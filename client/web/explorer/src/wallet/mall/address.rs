@@ -6,7 +6,7 @@ use wmall_pages::{Block, Document, Form};
 use crate::error::{Result, invalid};
 use crate::language::tr;
 use crate::pages::mall::frame::buyer_page;
-use crate::pages::mall::orders::find;
+use crate::pages::mall::orders::find_visible_order;
 use crate::site::Visit;
 
 pub(crate) async fn page(
@@ -16,7 +16,7 @@ pub(crate) async fn page(
     secrets: &[AddressSecret],
     delete: bool,
 ) -> Result<Document> {
-    let order = find(visit, id).await?.order;
+    let order = find_visible_order(visit, id).await?.order;
     let mailbox = visit.site.mailbox(key);
     let delivery = order
         .delivery
@@ -61,7 +61,7 @@ pub(crate) async fn page(
             .transpose()?
             .map_or_else(gone, |text| {
                 text.lines()
-                    .map(crate::language::verbatim)
+                    .map(crate::language::protect_from_translation)
                     .map(Block::Text)
                     .chain(form)
                     .collect()

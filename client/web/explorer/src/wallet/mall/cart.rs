@@ -17,7 +17,7 @@ use crate::language::tr;
 
 /// One variant in the cart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Line {
+pub(crate) struct CartLine {
     pub(crate) merchant: AccountId,
     pub(crate) sku: String,
     pub(crate) quantity: u32,
@@ -32,14 +32,14 @@ pub(crate) struct Line {
 /// An order that was sent, and whose outcome the cart does not reflect yet.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct SentOrder {
-    pub(crate) lines: Vec<Line>,
+    pub(crate) lines: Vec<CartLine>,
     /// The time after which the order's transaction can no longer execute.
     pub(crate) until_ms: u64,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Cart {
-    pub(crate) lines: Vec<Line>,
+    pub(crate) lines: Vec<CartLine>,
     /// Product ids.
     pub(crate) wishes: Vec<u32>,
     pub(crate) sent: Vec<SentOrder>,
@@ -48,10 +48,10 @@ pub(crate) struct Cart {
 impl Cart {
     /// Removes an order from `sent` once its outcome is known. If the order was placed, the ordered
     /// quantities are subtracted from the cart.
-    pub(crate) fn conclude(&mut self, ordered: &[Line], is_placed: bool) {
+    pub(crate) fn resolve_sent_order(&mut self, ordered: &[CartLine], is_placed: bool) {
         let sent_before = self.sent.len();
         self.sent
-            .retain(|sent| reference(&sent.lines) != reference(ordered));
+            .retain(|sent| order_reference(&sent.lines) != order_reference(ordered));
 
         for other in ordered
             .iter()
@@ -72,7 +72,7 @@ impl Cart {
     }
 }
 
-pub(crate) fn units(lines: &[Line]) -> Vec<Units> {
+pub(crate) fn sku_quantities(lines: &[CartLine]) -> Vec<Units> {
     lines
         .iter()
         .map(|line| Units {
@@ -84,7 +84,7 @@ pub(crate) fn units(lines: &[Line]) -> Vec<Units> {
 
 /// Returns the reference of an order for these lines. The same lines give the same reference, so
 /// checking out again after a timeout cannot order twice.
-pub(crate) fn reference(lines: &[Line]) -> String {
+pub(crate) fn order_reference(lines: &[CartLine]) -> String {
     let content = Vec::from_iter(lines.iter().map(|line| (&line.nonce, line.quantity)));
     format!(
         "cart-{:.16}",
@@ -114,7 +114,7 @@ impl Carts {
         }
     }
 
-    fn file(&self, account: &AccountId) -> PathBuf {
+    fn cart_path(&self, account: &AccountId) -> PathBuf {
         self.directory.join(format!(
             "cart-{:.16}-{:.16}.json",
             self.chain.to_string(),
@@ -123,7 +123,7 @@ impl Carts {
     }
 
     fn load(&self, account: &AccountId) -> Result<Cart> {
-        let file = self.file(account);
+        let file = self.cart_path(account);
         match wmall_runtime::text::read(&file) {
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Cart::default()),
             read => read
@@ -133,7 +133,7 @@ impl Carts {
     }
 
     /// Changes a cart, and replaces its file atomically.
-    pub(crate) fn change(
+    pub(crate) fn update_cart(
         &self,
         account: &AccountId,
         change: impl FnOnce(&mut Cart) -> Result<()>,
@@ -143,7 +143,7 @@ impl Carts {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let mut cart = self.load(account)?;
-        let file = self.file(account);
+        let file = self.cart_path(account);
         change(&mut cart)?;
 
         let saved = OutFile::create(&file).and_then(|mut out| {
@@ -155,28 +155,32 @@ impl Carts {
         saved.map_err(|why| file_error(&file, why))
     }
 
-    pub(crate) fn conclude(
+    pub(crate) fn resolve_sent_order(
         &self,
         account: &AccountId,
-        ordered: &[Line],
+        ordered: &[CartLine],
         is_placed: bool,
     ) -> Result<()> {
-        self.change(account, |cart| {
-            cart.conclude(ordered, is_placed);
+        self.update_cart(account, |cart| {
+            cart.resolve_sent_order(ordered, is_placed);
             Ok(())
         })
     }
 
     /// Returns a cart, after asking the chain for the outcome of its sent orders.
-    pub(crate) async fn current(&self, chain: &ChainClient, account: &AccountId) -> Result<Cart> {
+    pub(crate) async fn load_and_reconcile(
+        &self,
+        chain: &ChainClient,
+        account: &AccountId,
+    ) -> Result<Cart> {
         for SentOrder { lines, until_ms } in self.load(account)?.sent {
             let has_expired = until_ms < now_ms();
             let is_placed = chain
-                .reference(account, &reference(&lines))
+                .reference(account, &order_reference(&lines))
                 .await?
                 .is_some();
             if is_placed || has_expired {
-                self.conclude(account, &lines, is_placed)?;
+                self.resolve_sent_order(account, &lines, is_placed)?;
             }
         }
         self.load(account)
@@ -189,7 +193,7 @@ mod tests {
 
     #[test]
     fn placed_order_removes_only_its_units_once() {
-        let line = |quantity| Line {
+        let line = |quantity| CartLine {
             merchant: AccountId([1; 32]),
             sku: "mug".into(),
             quantity,
@@ -209,8 +213,8 @@ mod tests {
             sent,
         };
 
-        (0..2).for_each(|_| cart.conclude(&ordered, true));
+        (0..2).for_each(|_| cart.resolve_sent_order(&ordered, true));
         assert_eq!((cart.lines[0].quantity, cart.sent.len()), (2, 0));
-        assert_ne!(reference(&cart.lines), reference(&ordered));
+        assert_ne!(order_reference(&cart.lines), order_reference(&ordered));
     }
 }

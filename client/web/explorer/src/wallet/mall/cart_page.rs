@@ -6,13 +6,13 @@ use wmall_chain_runtime::mall::{MAX_LINES, OfferedVariant, Query};
 use wmall_ledger::AccountId;
 use wmall_pages::{Block, Document, Field, Form};
 
-use super::cart::{Cart, Carts, Line};
+use super::cart::{Cart, CartLine, Carts};
 use crate::cells::{self, badge, count, point, words};
 use crate::error::{Result, invalid, not_found};
 use crate::http::{Params, Reply};
-use crate::language::{tr, verbatim};
-use crate::pages::mall::frame::{buyer_page, product};
-use crate::pages::mall::storefront::{cards, offer};
+use crate::language::{protect_from_translation, tr};
+use crate::pages::mall::frame::{buyer_page, product_cell};
+use crate::pages::mall::storefront::{fetch_offer, product_cards};
 use crate::sign_in::random_token;
 use crate::site::Visit;
 
@@ -21,12 +21,12 @@ const MAX_WISHES: usize = 100;
 async fn shop_section(
     visit: &Visit<'_>,
     merchant: AccountId,
-    lines: &[Line],
+    lines: &[CartLine],
 ) -> Result<[Block; 3]> {
     let skus = Vec::from_iter(lines.iter().map(|line| line.sku.clone()));
     let pricing = visit.site.chain.pricing(merchant, skus.clone()).await?;
     let mut variants: Vec<Option<OfferedVariant>> =
-        visit.mall(Query::Variants { merchant, skus }).await?;
+        visit.query_mall(Query::Variants { merchant, skus }).await?;
     for (variant, pricing) in variants
         .iter_mut()
         .zip(pricing)
@@ -35,7 +35,7 @@ async fn shop_section(
         variant.price = pricing.price_at(wmall_runtime::clock::now_ms());
     }
 
-    let cost = |(line, variant): (&Line, &Option<OfferedVariant>)| {
+    let cost = |(line, variant): (&CartLine, &Option<OfferedVariant>)| {
         variant
             .as_ref()
             .map_or(0, |one| one.price.saturating_mul(line.quantity.into()))
@@ -54,7 +54,7 @@ async fn shop_section(
                 (words(&one.name), point(one.price))
             });
         [
-            product(line.product, &line.name),
+            product_cell(line.product, &line.name),
             name,
             price,
             count(line.quantity.into()),
@@ -75,7 +75,7 @@ async fn shop_section(
             rows,
         ),
         Block::Figures(vec![("total", point(total))]),
-        visit.forms(&["checkout"], &format!("?merchant={}", merchant.address())),
+        visit.form_links(&["checkout"], &format!("?merchant={}", merchant.address())),
     ])
 }
 
@@ -88,7 +88,7 @@ pub(crate) async fn page(
         lines,
         wishes,
         sent,
-    } = carts.current(&visit.site.chain, account).await?;
+    } = carts.load_and_reconcile(&visit.site.chain, account).await?;
     let mut page = buyer_page(visit, "Cart and wish list");
     if !sent.is_empty() {
         let notice = "An order is not confirmed yet. Its goods leave the cart once it is.";
@@ -103,7 +103,7 @@ pub(crate) async fn page(
                 .cloned(),
         );
         page = page.section(
-            &verbatim(&visit.names.name_or_address(&merchant)),
+            &protect_from_translation(&visit.names.name_or_address(&merchant)),
             shop_section(visit, merchant, &own).await?,
         );
     }
@@ -128,17 +128,20 @@ pub(crate) async fn page(
     );
 
     let offers =
-        futures_util::future::try_join_all(wishes.iter().map(|id| offer(visit, *id))).await?;
+        futures_util::future::try_join_all(wishes.iter().map(|id| fetch_offer(visit, *id))).await?;
     let wish = Field::select(
         "product",
         "Product",
-        offers
-            .iter()
-            .map(|offer| (offer.product.id, verbatim(&offer.product.details.name))),
+        offers.iter().map(|offer| {
+            (
+                offer.product.id,
+                protect_from_translation(&offer.product.details.name),
+            )
+        }),
     );
     let remove = (!offers.is_empty())
         .then(|| Block::Form(Form::post("/cart/unwish", [wish], "Remove from wish list")));
-    let wished = cards(
+    let wished = product_cards(
         visit,
         ("wishes", "Your wish list is empty."),
         &offers,
@@ -147,8 +150,8 @@ pub(crate) async fn page(
     Ok(page.section("Wish list", [wished].into_iter().chain(remove)))
 }
 
-async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Result<Line> {
-    let product = offer(visit, form.get("product")?).await?.product;
+async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Result<CartLine> {
+    let product = fetch_offer(visit, form.get("product")?).await?.product;
     let sku = form.get::<String>("sku")?;
     if !product.skus.contains(&sku) {
         return Err(invalid("the shop no longer sells this variant"));
@@ -162,7 +165,7 @@ async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Resu
         .filter(|referrer| referrer != account);
     let name = product.details.name;
     let nonce = format!("{:.16}", random_token());
-    Ok(Line {
+    Ok(CartLine {
         merchant: product.merchant,
         sku,
         quantity: form.get("quantity")?,
@@ -173,7 +176,7 @@ async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Resu
     })
 }
 
-fn add(cart: &mut Cart, new: Line) -> Result<()> {
+fn add_line(cart: &mut Cart, new: CartLine) -> Result<()> {
     let is_full = cart.lines.len() >= MAX_LINES;
     match cart
         .lines
@@ -191,7 +194,7 @@ fn add(cart: &mut Cart, new: Line) -> Result<()> {
     Ok(())
 }
 
-pub(crate) async fn change(
+pub(crate) async fn apply_cart_action(
     visit: &Visit<'_>,
     carts: &Carts,
     account: &AccountId,
@@ -201,9 +204,9 @@ pub(crate) async fn change(
     match action {
         "add" => {
             let line = new_line(visit, account, form).await?;
-            carts.change(account, |cart| add(cart, line))?;
+            carts.update_cart(account, |cart| add_line(cart, line))?;
         }
-        "set" => carts.change(account, |cart| {
+        "set" => carts.update_cart(account, |cart| {
             let quantity = form.get("quantity")?;
             cart.lines
                 .iter_mut()
@@ -213,8 +216,8 @@ pub(crate) async fn change(
             Ok(())
         })?,
         "wish" | "unwish" => {
-            let id = offer(visit, form.get("product")?).await?.product.id;
-            carts.change(account, |cart| {
+            let id = fetch_offer(visit, form.get("product")?).await?.product.id;
+            carts.update_cart(account, |cart| {
                 cart.wishes.retain(|wish| *wish != id);
                 cart.wishes.extend((action == "wish").then_some(id));
                 (cart.wishes.len() <= MAX_WISHES)

@@ -7,32 +7,32 @@ use wmall_client::SealedAddress;
 use wmall_ledger::AccountId;
 use wmall_runtime::clock::now_ms;
 
-use super::cart::{Carts, Line, SentOrder};
+use super::cart::{CartLine, Carts, SentOrder};
 use crate::error::{Result, invalid};
 use crate::site::Site;
 
 /// How long after an order is sent its transaction, or a retry of it, may still execute.
-const MAX_DOUBT_MS: u64 = 10 * 60_000;
+const SENT_ORDER_EXPIRY_MS: u64 = 10 * 60_000;
 
 /// The steps before and after an order's transaction: storing the delivery address and updating the
 /// cart.
 pub(crate) struct Checkout {
     pub(crate) carts: Arc<Carts>,
     pub(crate) buyer: AccountId,
-    pub(crate) lines: Vec<Line>,
+    pub(crate) lines: Vec<CartLine>,
     pub(crate) address: Option<SealedAddress>,
 }
 
 impl Checkout {
     /// Records the order in the cart's file, and stores the address, which must be durable before the order cites it.
     pub(crate) async fn begin(&self, site: &Site, key: &KeyFile) -> Result<()> {
-        let merchant_of = |lines: &[Line]| lines.first().map(|line| line.merchant);
-        self.carts.change(&self.buyer, |cart| {
+        let merchant_of = |lines: &[CartLine]| lines.first().map(|line| line.merchant);
+        self.carts.update_cart(&self.buyer, |cart| {
             if cart.sent.iter().any(|sent| merchant_of(&sent.lines) == merchant_of(&self.lines)) {
                 let hint = "Nothing was sent. Check your orders, and open the cart again in a few minutes.";
                 return Err(invalid("an earlier order at this shop is not confirmed yet").hint(hint));
             }
-            cart.sent.push(SentOrder { lines: self.lines.clone(), until_ms: now_ms() + MAX_DOUBT_MS });
+            cart.sent.push(SentOrder { lines: self.lines.clone(), until_ms: now_ms() + SENT_ORDER_EXPIRY_MS });
             Ok(())
         })?;
 
@@ -50,14 +50,22 @@ impl Checkout {
                 .await
                 .map_err(Into::into),
         };
-        stored.inspect_err(|_| drop(self.carts.conclude(&self.buyer, &self.lines, false)))
+        stored.inspect_err(|_| {
+            drop(
+                self.carts
+                    .resolve_sent_order(&self.buyer, &self.lines, false),
+            )
+        })
     }
 
     /// Updates the cart once it is known whether the order was placed, and deletes the address from
     /// the store if it was not. A failure to write the cart is ignored, because `Carts::current`
     /// asks the chain for the outcome later.
     pub(crate) async fn finish(&self, site: &Site, is_placed: bool) {
-        drop(self.carts.conclude(&self.buyer, &self.lines, is_placed));
+        drop(
+            self.carts
+                .resolve_sent_order(&self.buyer, &self.lines, is_placed),
+        );
         if let Some((store, address)) = site
             .store
             .as_ref()

@@ -41,7 +41,7 @@ pub(crate) fn check_rows(bad: &BadRows) -> Result<()> {
 }
 
 /// Returns the review's facts about how a file was parsed. Fails if the file has bad rows.
-pub(crate) fn findings(found: &Findings, ignored: &[String]) -> Result<Facts> {
+pub(crate) fn parsing_facts(found: &Findings, ignored: &[String]) -> Result<Facts> {
     check_rows(&found.bad_rows)?;
     let lists = [
         ("ignored_columns", ignored.join(", ")),
@@ -56,7 +56,7 @@ pub(crate) fn findings(found: &Findings, ignored: &[String]) -> Result<Facts> {
 }
 
 /// Writes the fields of one product as a catalogue file, so that the importer's rules apply to the form too.
-pub(crate) fn as_file(fields: &[(&str, &str)]) -> Result<Bytes> {
+pub(crate) fn single_product_file(fields: &[(&str, &str)]) -> Result<Bytes> {
     let mut out = spreadsheet();
     let written = out
         .write_record(fields.iter().map(|field| field.0))
@@ -93,7 +93,7 @@ impl CatalogueImport {
             .map_err(|why| unavailable("internal", why))?
             .map_err(invalid_file)?;
 
-        let found = findings(&catalogue.findings, &catalogue.totals.ignored_columns)?;
+        let found = parsing_facts(&catalogue.findings, &catalogue.totals.ignored_columns)?;
         catalogue
             .check(&visit.site.chain.catalogue(merchant).await?)
             .map_err(invalid_file)?;

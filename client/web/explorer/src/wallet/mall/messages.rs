@@ -11,9 +11,9 @@ use wmall_pages::{Block, Cell, Document, Field, Form};
 use crate::cells::{self, badge, words};
 use crate::error::{Result, invalid, unavailable};
 use crate::http::{Params, Reply, Request};
-use crate::language::{tr, verbatim};
+use crate::language::{protect_from_translation, tr};
 use crate::pages::mall::frame::buyer_page;
-use crate::pages::mall::orders::{find, notices};
+use crate::pages::mall::orders::{find_visible_order, recent_changes_table};
 use crate::site::Visit;
 
 const PATH: &str = "/messages";
@@ -29,21 +29,21 @@ struct Inbox<'a> {
 }
 
 impl Inbox<'_> {
-    fn contact(&self, account: &AccountId) -> Cell {
+    fn contact_link(&self, account: &AccountId) -> Cell {
         self.visit
             .names
             .account_cell(account)
             .link(format!("{PATH}?with={}", account.address()))
     }
 
-    fn row(&self, letter: &Letter) -> [Cell; 4] {
+    fn message_row(&self, letter: &Letter) -> [Cell; 4] {
         let other = if letter.from == self.owner {
             letter.to
         } else {
             letter.from
         };
         let thread = letter.order.map_or_else(
-            || self.contact(&other),
+            || self.contact_link(&other),
             |id| cells::order(id).link(format!("{PATH}?order={id}")),
         );
 
@@ -72,7 +72,7 @@ impl Inbox<'_> {
 
     /// Sends a message, discloses a thread or changes a relation, as the form asks. Returns a
     /// confirmation text if the page would not otherwise show the result.
-    async fn change(&self, form: &Params) -> Result<Option<String>> {
+    async fn apply_form(&self, form: &Params) -> Result<Option<String>> {
         match (
             self.thread,
             form.optional("arbiter")?,
@@ -100,7 +100,7 @@ impl Inbox<'_> {
     }
 
     async fn overview(&self, page: Document) -> Result<Document> {
-        let updates = notices(self.visit, self.owner).await?;
+        let updates = recent_changes_table(self.visit, self.owner).await?;
         let contacts = self.mailbox.contacts().await?;
         let followers = self.mailbox.followers(None).await?.into_iter().collect();
 
@@ -111,7 +111,7 @@ impl Inbox<'_> {
         ];
         let rows = lists.iter().flat_map(|(state, all)| {
             all.iter()
-                .map(|one| [self.contact(one), words(crate::language::word(state))])
+                .map(|one| [self.contact_link(one), words(crate::language::word(state))])
         });
         let shops = self.visit.viewer.accounts.iter().skip(1).map(|shop| {
             (
@@ -153,7 +153,7 @@ impl Inbox<'_> {
         head.push(Block::table(
             ("messages", "There are no messages."),
             ["time", "thread", "written_by", "message"],
-            found.letters.iter().map(|one| self.row(one)),
+            found.letters.iter().map(|one| self.message_row(one)),
         ));
         head.push(Block::Links(
             found
@@ -201,7 +201,7 @@ impl Inbox<'_> {
             let field = Field::select(
                 "arbiter",
                 "Arbiter",
-                arbiters.map(|one| (one.account.address(), verbatim(&one.name))),
+                arbiters.map(|one| (one.account.address(), protect_from_translation(&one.name))),
             );
             head.push(self.form(field, "Disclose the thread"));
         }
@@ -224,7 +224,7 @@ pub(crate) async fn respond(
     let own = key.account();
 
     let order = match query.optional("order")? {
-        Some(id) => Some(find(visit, id).await?.order),
+        Some(id) => Some(find_visible_order(visit, id).await?.order),
         None => None,
     };
     let thread = order
@@ -258,10 +258,10 @@ pub(crate) async fn respond(
     let form = request.form().await?;
     let mut head = Vec::new();
     if request.is_post {
-        match inbox.change(&form).await {
+        match inbox.apply_form(&form).await {
             Ok(None) => return Ok(Reply::Redirect(query.url(PATH, &[]))),
             Ok(Some(done)) => head.push(Block::text(done)),
-            Err(failed) => head.extend(failed.blocks()),
+            Err(failed) => head.extend(failed.to_page_blocks()),
         }
     }
 
@@ -273,7 +273,7 @@ pub(crate) async fn respond(
             .await?
             .is_none()
     {
-        head.push(visit.forms(&["turn_on_messages"], ""));
+        head.push(visit.form_links(&["turn_on_messages"], ""));
     }
 
     match inbox.page(head, form.text("text")).await {

@@ -1,8 +1,8 @@
 //! Converts the module's state when the protocol is upgraded.
 
-use super::{enforce_status, member, update_staff_permits};
+use super::{enforce_status, require_member, update_staff_permits};
 use crate::modules::core::members::freezes;
-use crate::modules::core::members::state::{ROSTER, Status};
+use crate::modules::core::members::state::{MEMBER_ACCOUNTS_BY_ID, Status};
 use crate::modules::prelude::*;
 
 /// A step that applies the rules of protocol 4 or 5 to the existing members.
@@ -26,11 +26,11 @@ pub(in crate::modules::core::members) fn migrate(
         Migration::Members { from } => from,
         Migration::Freezes { from } => return migrate_freezes(context, from),
         Migration::Staff(account) => {
-            return update_staff_permits(context, &member(context, &account)?);
+            return update_staff_permits(context, &require_member(context, &account)?);
         }
     };
 
-    let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
+    let page = context.scan(&MEMBER_ACCOUNTS_BY_ID, from.into()..=u32::MAX.into(), PAGE);
     if page.len() == PAGE {
         context.schedule_system(
             context.time,
@@ -41,7 +41,7 @@ pub(in crate::modules::core::members) fn migrate(
     }
 
     page.into_iter().try_for_each(|(_, account)| {
-        let member = member(context, &account)?;
+        let member = require_member(context, &account)?;
         if member.status == Status::Suspended {
             context.schedule_system(context.time, encode(&Migration::Staff(account)));
         }
@@ -50,13 +50,13 @@ pub(in crate::modules::core::members) fn migrate(
 }
 
 fn migrate_freezes(context: &mut Context<'_, '_>, from: u32) -> Outcome {
-    let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
+    let page = context.scan(&MEMBER_ACCOUNTS_BY_ID, from.into()..=u32::MAX.into(), PAGE);
     if page.len() == PAGE {
         let from = from.saturating_add(PAGE as u32);
         context.schedule_system(context.time, encode(&Migration::Freezes { from }));
     }
 
     page.iter().try_for_each(|(_, account)| {
-        freezes::migrate_suspension(context, &member(context, account)?)
+        freezes::migrate_suspension(context, &require_member(context, account)?)
     })
 }

@@ -12,13 +12,15 @@ use crate::wallet::forms::fields::{address, file, number, text};
 
 /// Checks that the caller may start a council decision. Returns the form's explanatory text, which
 /// says whether the decision becomes a proposal or a draft for the council to sign.
-pub(in crate::wallet::forms) async fn about_decision(form: &Dialog<'_>) -> Result<&'static str> {
+pub(in crate::wallet::forms) async fn authorise_and_explain_decision(
+    form: &Dialog<'_>,
+) -> Result<&'static str> {
     if form.chain.association().await?.since_ms.is_some() {
         return Ok(
             "This becomes a proposal, which costs a deposit and needs two thirds of the seats.",
         );
     }
-    form.visit.require(Audience::Governance)?;
+    form.visit.require_audience(Audience::Governance)?;
     Ok("This drafts a decision, which takes effect once enough council members have signed it.")
 }
 
@@ -39,10 +41,13 @@ pub(in crate::wallet::forms) async fn admit_member(form: &mut Dialog<'_>) -> For
         Field::select("role", "Role", roles),
         deposit,
     ];
-    let [account, name, role, deposit] =
-        form.ask("Admit a member", about_decision(form).await?, fields)?;
+    let [account, name, role, deposit] = form.ask(
+        "Admit a member",
+        authorise_and_explain_decision(form).await?,
+        fields,
+    )?;
 
-    let deposit = deposit.filled().map_or(Ok(0), Input::point)?;
+    let deposit = deposit.non_empty().map_or(Ok(0), Input::point_units)?;
     let roles = vec![role.choice()?];
     Ok(Intent::Decide(
         members::Act::Admit {
@@ -65,8 +70,11 @@ pub(in crate::wallet::forms) async fn set_status(form: &mut Dialog<'_>) -> FormR
         Field::select("account", "Member", form.member_options(None)),
         Field::select("status", "Status", statuses),
     ];
-    let [account, status] =
-        form.ask("Set a member's status", about_decision(form).await?, fields)?;
+    let [account, status] = form.ask(
+        "Set a member's status",
+        authorise_and_explain_decision(form).await?,
+        fields,
+    )?;
 
     Ok(Intent::Decide(
         members::Act::SetStatus {
@@ -84,7 +92,11 @@ pub(in crate::wallet::forms) async fn set_parameter(form: &mut Dialog<'_>) -> Fo
         .map(|found| (&found.name, tr!("{} (now {})", found.name, found.value)));
     let value = number("value", "Value").hint("It applies from the next epoch.");
     let fields = [Field::select("name", "Parameter", all), value];
-    let [name, value] = form.ask("Set a parameter", about_decision(form).await?, fields)?;
+    let [name, value] = form.ask(
+        "Set a parameter",
+        authorise_and_explain_decision(form).await?,
+        fields,
+    )?;
 
     Ok(Intent::Decide(
         council::Act::ModuleParameters(vec![(name.get()?, value.get()?)]).body(),
@@ -92,7 +104,7 @@ pub(in crate::wallet::forms) async fn set_parameter(form: &mut Dialog<'_>) -> Fo
 }
 
 pub(in crate::wallet::forms) async fn review_decision(form: &mut Dialog<'_>) -> FormResult {
-    form.visit.require(Audience::Governance)?;
+    form.visit.require_audience(Audience::Governance)?;
     let about = "Open the file that another council member has sent you.";
     let [decision] = form.ask("Review a decision", about, [file("Decision file")])?;
     Ok(Intent::Cosign(

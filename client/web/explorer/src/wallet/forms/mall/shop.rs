@@ -7,17 +7,17 @@ use wmall_pages::{Cell, Field};
 use wmall_proto::BucketName;
 use wmall_till::{DecimalMark, FileOptions};
 
-use super::bucket;
+use super::bucket_field;
 use crate::cells;
 use crate::error::{invalid, not_found_as_invalid};
 use crate::wallet::actions::{ActionPlan, Review};
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
-use crate::wallet::forms::fields::{file, file_format, file_options, number, text};
-use crate::wallet::mall::import::{CatalogueImport, as_file};
+use crate::wallet::forms::fields::{file, file_format_fields, file_options, number, text};
+use crate::wallet::mall::import::{CatalogueImport, single_product_file};
 
 pub(in crate::wallet::forms) async fn open_shop(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.key.account();
-    let shop: Option<Shop> = form.visit.mall(Query::Shop(merchant)).await?;
+    let shop: Option<Shop> = form.visit.query_mall(Query::Shop(merchant)).await?;
     let current =
         |Shop { stake, terms, .. }| (stake, terms.address_bucket, terms.referral_bps, terms.earn);
     let (staked, bucket, referral, earn) = shop.map(current).unwrap_or_default();
@@ -50,7 +50,7 @@ pub(in crate::wallet::forms) async fn open_shop(form: &mut Dialog<'_>) -> FormRe
                 .decimals,
         )?,
     };
-    let referral_bps = referral.percent()?;
+    let referral_bps = referral.percent_as_bps()?;
     let address_bucket = bucket
         .optional::<BucketName>()?
         .map(|bucket| bucket.to_string())
@@ -67,7 +67,7 @@ pub(in crate::wallet::forms) async fn open_shop(form: &mut Dialog<'_>) -> FormRe
         ),
         (
             "earned_per_point",
-            Cell::text(form.visit.names.points(&merchant, earn)),
+            Cell::text(form.visit.names.format_points(&merchant, earn)),
         ),
         ("address_bucket", cells::words(&address_bucket)),
     ]);
@@ -122,7 +122,7 @@ pub(in crate::wallet::forms) async fn list_product(form: &mut Dialog<'_>) -> For
         text("attributes", "Attributes").hint("Such as colour=red; material=clay"),
         Field::new("textarea", "description", "Description"),
         text("image", "CID of an image"),
-        bucket(),
+        bucket_field(),
     ];
     let [columns @ .., bucket] = form.ask(
         "List or change a product",
@@ -130,7 +130,7 @@ pub(in crate::wallet::forms) async fn list_product(form: &mut Dialog<'_>) -> For
         fields.map(Field::optional),
     )?;
 
-    let file = as_file(&Vec::from_iter(
+    let file = single_product_file(&Vec::from_iter(
         [sku]
             .iter()
             .chain(&columns)
@@ -162,8 +162,15 @@ pub(in crate::wallet::forms) async fn upload_catalogue(form: &mut Dialog<'_>) ->
     let columns = text("columns", "Other column names")
         .optional()
         .hint("Such as sku=stock_code,name=title");
-    let [mark, encoding, sheet] = file_format();
-    let fields = [file("Catalogue"), columns, bucket(), mark, encoding, sheet];
+    let [mark, encoding, sheet] = file_format_fields();
+    let fields = [
+        file("Catalogue"),
+        columns,
+        bucket_field(),
+        mark,
+        encoding,
+        sheet,
+    ];
     let [catalogue, columns, bucket, format @ ..] =
         form.ask("Upload a catalogue", about, fields)?;
 
@@ -267,7 +274,7 @@ pub(in crate::wallet::forms) async fn buy_report(form: &mut Dialog<'_>) -> FormR
 
     let offered: Vec<Report> = form
         .visit
-        .mall(Query::Reports {
+        .query_mall(Query::Reports {
             merchant,
             at_ms: until_ms,
         })
