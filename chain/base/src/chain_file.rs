@@ -77,7 +77,7 @@ pub enum ArchiveEntry {
 /// Limits for archive segments, and the snapshot interval. A segment is sealed at the first multiple of
 /// `checkpoint_interval` at which it has reached any of its limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "WrittenRule")]
+#[serde(try_from = "RawArchiveRule")]
 pub struct ArchiveRuleEntry {
     /// Size limit of a segment, in bytes.
     #[serde(with = "human::size")]

@@ -84,11 +84,11 @@ impl LedgerEvent {
         (event.module == 0).then(|| decode(&event.data).ok())?
     }
 
-    pub(crate) fn to_event(&self) -> Event {
+    pub(crate) fn to_event(self) -> Event {
         Event {
             module: 0,
             topic: String::new(),
-            data: encode(self),
+            data: encode(&self),
         }
     }
 

@@ -86,7 +86,7 @@ macro_rules! errors {
 
         impl $Error {
             pub(crate) const ALL: &[ResultCode] = &[$(
-                ResultCode::new($code, $name, std::borrow::Cow::Borrowed($meaning), $hint)$(.reported_as($error_code))?,
+                ResultCode::new($code, $name, std::borrow::Cow::Borrowed($meaning), $hint)$(.with_error_code($error_code))?,
             )*];
         }
 

@@ -382,12 +382,6 @@ impl ModuleQuery for Query {
                     .map_or(0, |member| member.id),
             )
         };
-        let below = |before: Option<u64>| {
-            [
-                before.map_or(MAX_INDEX_KEY_FIELD, |before| before.saturating_sub(1)),
-                0,
-            ]
-        };
 
         Ok(match self {
             Self::Shop(merchant) => Response::Shop(state.get(&SHOPS, &merchant)?),
@@ -437,7 +431,7 @@ impl ModuleQuery for Query {
                 let mut all = orders_in_index_range(
                     state,
                     &ORDERS_BY_BUYER,
-                    below(before).map(|id| purchase_position(&buyer, id)),
+                    order_ids_below(before).map(|id| purchase_position(&buyer, id)),
                 )?;
                 // The index has only a prefix of the buyer's id.
                 all.retain(|order| order.buyer == buyer);
@@ -453,7 +447,7 @@ impl ModuleQuery for Query {
                 Response::Orders(orders_in_index_range(
                     state,
                     &index,
-                    below(before).map(|id| shop_order_position(member, id)),
+                    order_ids_below(before).map(|id| shop_order_position(member, id)),
                 )?)
             }
             Self::Sales {
@@ -553,4 +547,11 @@ impl ModuleQuery for Query {
             }
         })
     }
+}
+
+/// Returns the highest and the lowest order number of a listing that runs from the newest order
+/// before `before` to the oldest.
+fn order_ids_below(before: Option<u64>) -> [u64; 2] {
+    let highest = before.map_or(MAX_INDEX_KEY_FIELD, |before| before.saturating_sub(1));
+    [highest, 0]
 }

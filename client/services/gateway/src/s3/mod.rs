@@ -55,12 +55,12 @@ macro_rules! operations {
         #[async_trait::async_trait]
         impl S3 for Operations {
             $(async fn $function(&self, request: S3Request<dto::$input>) -> S3Result<S3Response<dto::$output>> {
-                let call = Call::of(&request.extensions)?;
+                let call = RequestContext::from_extensions(&request.extensions)?;
                 $module::$function(&call, request).await
             })*
 
             $(async fn $getter(&self, request: S3Request<dto::$asked>) -> S3Result<S3Response<dto::$nothing>> {
-                let call = Call::of(&request.extensions)?;
+                let call = RequestContext::from_extensions(&request.extensions)?;
                 reply::check_bucket(&call, &request.input.bucket).await?;
                 reply::reply(Default::default())
             })*
