@@ -70,12 +70,12 @@ impl CapacityLevel {
     }
 }
 
-/// The completeness ratio that the cluster would have after losing a node or a zone.
+/// How full the cluster would be after losing a node or a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Loss {
     /// Name of the node or zone that is assumed lost.
     pub name: String,
-    /// Completeness ratio after the loss, in millionths.
+    /// How full the cluster would be after the loss (its completeness ratio), in millionths.
     pub ratio_ppm: u64,
 }
 
@@ -97,20 +97,21 @@ pub struct CapacityReport {
     pub fullest_ppm: u64,
     /// The fullest disk, as `NODE/DISK`.
     pub fullest_disk: Option<String>,
-    /// Capacity level that the completeness ratio falls into.
+    /// Capacity level that corresponds to the cluster's fullness, `ratio_ppm`.
     pub level: CapacityLevel,
     /// Bytes required to store everything at full redundancy, including `dead_bytes`.
     pub needed_bytes: u64,
     /// Bytes of deleted data that compaction has not reclaimed yet.
     pub dead_bytes: u64,
-    /// Usable capacity in bytes: what the zone rule lets the disks store, less the space reserved for
-    /// compaction.
+    /// Usable capacity in bytes. This is what the disks can store while each chunk's pieces are
+    /// spread across zones as required, minus the space reserved for compaction.
     pub total_bytes: u64,
-    /// Capacity of the disks in bytes, ignoring the zone rule.
+    /// Capacity of the disks in bytes, ignoring the need to spread each chunk's pieces across
+    /// zones.
     pub raw_bytes: u64,
-    /// Completeness ratio if the node with the most capacity were lost.
+    /// How full the cluster would be if the node with the most capacity were lost.
     pub without_largest_node: Option<Loss>,
-    /// Completeness ratio if the zone with the most capacity were lost.
+    /// How full the cluster would be if the zone with the most capacity were lost.
     pub without_largest_zone: Option<Loss>,
 }
 
@@ -181,7 +182,7 @@ impl CapacityReport {
     }
 }
 
-/// Forecast of when the completeness ratio reaches a threshold, if past growth continues.
+/// Forecast of when the cluster's fullness reaches a threshold, if past growth continues.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Crossing {
     /// The threshold, in millionths.
@@ -196,13 +197,13 @@ pub struct Crossing {
     pub p90_ms: Option<u64>,
 }
 
-/// Number of data nodes to add to bring the completeness ratio below the warning threshold.
+/// Number of data nodes to add to bring the cluster's fullness below the warning threshold.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct PeerAdvice {
     /// Assumed capacity of each new node, in bytes.
     pub peer_bytes: u64,
-    /// Nodes needed for the data stored now. Unset if no number is enough, because the zone rule cannot use
-    /// them.
+    /// Number of nodes to add for the data stored now. Unset if no number would be enough, because
+    /// the need to spread pieces across zones would leave the new capacity unused.
     pub now: Option<u32>,
     /// Nodes needed for the data expected in 90 days.
     pub in_90_days: Option<u32>,
@@ -219,7 +220,7 @@ pub struct Forecast {
     pub growth_per_day: i64,
     /// 90th percentile of the growth, in bytes per day.
     pub growth_per_day_p90: i64,
-    /// When the completeness ratio reaches 0.70, 0.85 and 1.00.
+    /// When the cluster is expected to be 70%, 85% and 100% full.
     pub crossings: Vec<Crossing>,
     /// How many data nodes to add.
     pub peers: PeerAdvice,

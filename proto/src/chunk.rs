@@ -71,8 +71,8 @@ pub struct ChunkRecord {
 /// committed first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Condemned {
-    /// Raft index of the entry that released the last reference. Distinguishes repeated releases of the same
-    /// chunk.
+    /// Raft index of the entry that released the last reference. If the chunk is referenced and
+    /// released again, the index tells the new mark from the old one.
     pub at: u64,
     /// When the last reference was released, in milliseconds since the Unix epoch.
     pub since_ms: u64,

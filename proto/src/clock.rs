@@ -8,8 +8,9 @@ pub const CLOCK_SLACK_MS: u64 = 10_000;
 
 /// Maximum time, in milliseconds, by which an upload's start may be ahead of the cluster clock.
 ///
-/// The same tolerance applies to the upload fence. A data node expects the fence at its own clock
-/// minus the upload grace period, and allows it to be this much later.
+/// The same tolerance applies to the upload fence, the earliest start time of an upload that may
+/// still commit. A data node estimates the fence as its own clock minus the upload grace period. It
+/// accepts a fence that is up to this much later than its estimate.
 pub const UPLOAD_SKEW_MS: u64 = 3_600_000;
 
 /// Speed of the cluster clock while it catches up, as a multiple of the leader's monotonic clock.

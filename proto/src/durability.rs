@@ -18,7 +18,8 @@ pub struct Promised {
     pub disks_needed: usize,
     /// Number of distinct zones among the disks that issued a receipt.
     pub zones: usize,
-    /// Number of zones required: the smallest of 2, the zones in the replica set, and `disks_needed`.
+    /// Number of distinct zones that the receipts must come from. This is 2, unless the replica set
+    /// spans fewer zones or `disks_needed` is lower.
     pub zones_needed: usize,
 }
 

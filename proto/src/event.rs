@@ -73,11 +73,11 @@ pub enum EventKind {
         /// Number of pieces in the report.
         pieces: u64,
     },
-    /// The completeness ratio moved to another capacity level.
+    /// The cluster's fullness crossed into another capacity level.
     Capacity {
         /// The new level.
         level: CapacityLevel,
-        /// Completeness ratio in millionths.
+        /// How full the cluster is (its completeness ratio), in millionths.
         ratio_ppm: u64,
     },
     /// Too many disks became unresponsive at the same time, so their slots are not reassigned.
@@ -177,7 +177,8 @@ impl fmt::Display for EventKind {
             Self::PiecesBad { disk, pieces } => {
                 write!(f, "{disk} found {pieces} of its pieces missing or corrupt")
             }
-            // Leaders of earlier releases record this ratio.
+            // Leaders of earlier releases may record `NO_ROOM_PPM`. It means that there is no
+            // usable capacity, and is not a real measure of fullness.
             Self::Capacity {
                 ratio_ppm: crate::capacity::CapacityReport::NO_ROOM_PPM..,
                 ..

@@ -141,8 +141,9 @@ pub enum GradesOf {
 pub struct GradesView {
     /// Current number of chunks per grade.
     pub now: GradeCounts,
-    /// Chunks per grade if the queried disk or node failed. For other queries, if the node whose loss would
-    /// be worst failed.
+    /// Number of chunks per grade after a hypothetical failure. A query about a disk or a node
+    /// assumes that this disk or node fails. Any other query assumes the failure of the node whose
+    /// loss would harm the grades most.
     pub without: GradeCounts,
     /// Node that is assumed to fail in `without`, or the node of the queried disk.
     pub lost: Option<NodeName>,

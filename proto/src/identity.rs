@@ -220,8 +220,9 @@ pub struct TokenRecord {
     /// Whether the disks of a data node that joins with this token get no data until an operator applies a
     /// layout.
     pub wait_for_layout: bool,
-    /// Once the token is used: the name it was used for, and the BLAKE3 hash of the key. The same key may
-    /// retry, in case the response was lost.
+    /// Set once the token has been used. Holds the name of the principal that joined, and the
+    /// BLAKE3 hash of its key. A caller with the same key may use the token again, in case the
+    /// first response was lost.
     pub used: Option<(NodeName, [u8; 32])>,
 }
 

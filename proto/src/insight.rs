@@ -12,7 +12,8 @@ pub enum InsightQuery {
     Work,
     Usage,
     History,
-    /// The effect of a scenario, which is given as JSON.
+    /// A report on how a hypothetical scenario would affect the cluster. The scenario is given as
+    /// JSON.
     Plan(String),
 }
 
@@ -32,7 +33,7 @@ pub struct ActivityCounters {
 pub struct UsageRecord {
     /// The time, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// The completeness ratio, in millionths.
+    /// How full the cluster is (its completeness ratio), in millionths.
     pub ratio_ppm: u64,
     /// Bytes needed at full redundancy.
     pub needed_bytes: u64,
@@ -59,7 +60,7 @@ pub enum ChunkKeepReason {
 pub struct KeptChunkTotals {
     /// Total size of the chunks, without redundancy.
     pub bytes: u64,
-    /// The time by which all of the chunks are unreferenced. It may be in the past.
+    /// The time at which the last of these chunks loses its references. It may be in the past.
     pub until_ms: u64,
 }
 

@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn eta_is_based_on_running_time() {
-        // The first quarter took 1.5 s, so three times that remains.
+        // The first 25 of 100 slots took 1.5 s to move, so the other 75 should take 4.5 s.
         assert_eq!(JobView::eta(&job(100), 75, 2000), Some(4500));
         assert_eq!(
             JobView::eta(&job(100), 100, 2000),

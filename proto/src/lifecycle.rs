@@ -42,7 +42,8 @@ pub struct MoveRequest {
     pub to: Destination,
 }
 
-/// What a move would do. Objects with the same content are counted separately.
+/// A preview of moving objects to another pool: how many would move, and the space involved.
+/// Objects with the same content are counted separately.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct MovePlan {
     /// Number of objects and removed versions that move.
@@ -68,11 +69,12 @@ impl std::ops::AddAssign for MovePlan {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct RulePlan {
-    /// Number of objects and versions for which the rule is due now.
+    /// Number of objects and versions that the rule would move or expire now.
     pub objects: u64,
     /// Their size in bytes.
     pub bytes: u64,
-    /// Number of objects and versions for which the rule becomes due later.
+    /// Number of objects and versions that match the rule, but that it would act on only at a later
+    /// time.
     pub later: u64,
 }
 
@@ -130,14 +132,15 @@ pub enum Action {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RuleVersions {
-    /// A move applies to all versions, and an expiry only to current versions.
+    /// The default. A rule that moves objects applies to all of their versions, but a rule that
+    /// expires objects applies only to current versions.
     #[default]
     All,
     /// Current versions.
     Current,
-    /// Noncurrent versions, whose age counts from their replacement.
+    /// Noncurrent versions. Their age is measured from the time when a newer version replaced them.
     Noncurrent {
-        /// Number of the newest noncurrent versions of a name that are exempt.
+        /// The rule leaves this many of each object's newest noncurrent versions alone.
         keep: u32,
     },
 }
@@ -174,7 +177,7 @@ pub enum Standing {
         /// Number of newer noncurrent versions.
         newer: u32,
     },
-    /// A version in its undelete period.
+    /// A removed version that can still be restored, because its undelete period has not ended.
     Removed,
     /// A delete marker that is the only version of its name.
     LoneMarker,
@@ -199,7 +202,8 @@ pub struct Candidate<'a> {
 /// A lifecycle rule of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct LifecycleRule {
-    /// Name of the rule. The actions of one S3 rule share it.
+    /// Name of the rule. An S3 rule with several actions is stored as several rules that all have
+    /// its name.
     pub id: String,
     /// The objects that the rule applies to.
     #[serde(flatten)]

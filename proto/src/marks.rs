@@ -22,12 +22,12 @@ impl Mark {
     pub const FORKED: Self = Self("the chain has forked: ");
     pub const CHANGED: Self = Self("the file changed while it was read");
 
-    /// Returns true if `message` starts with this mark.
+    /// Returns true if the error message `message` starts with this prefix.
     pub fn is_on(self, message: &str) -> bool {
         message.starts_with(self.0)
     }
 
-    /// Returns a message without this mark.
+    /// Returns an error message with this prefix removed.
     pub fn strip(self, message: &str) -> &str {
         message.strip_prefix(self.0).unwrap_or(message)
     }

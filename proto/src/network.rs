@@ -243,7 +243,9 @@ fn sorted_pair<'a>(a: &'a str, b: &'a str) -> (&'a str, &'a str) {
 mod tests {
     use super::*;
 
-    /// Links all nodes. The first letter of a name is its site.
+    /// Builds a network with a link from each of the space-separated `nodes` to every other, where
+    /// the links in `broken` do not work. Nodes whose names start with the same letter share a
+    /// site.
     fn mesh(nodes: &str, broken: &[(&str, &str)]) -> NetworkStatus {
         let pairs = nodes
             .split(' ')

@@ -38,7 +38,8 @@ pub struct Bucket {
     pub rules: BucketRules,
     /// Number of noncurrent versions that can still be restored.
     pub trash: u64,
-    /// Total size of the noncurrent versions in bytes, without the chunks that each shares with its successor.
+    /// Total size of the noncurrent versions in bytes. Chunks that a version shares with the
+    /// version that replaced it are not counted.
     pub trash_bytes: u64,
     /// Bytes in the committed parts of unfinished uploads.
     pub staged_bytes: u64,

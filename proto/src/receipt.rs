@@ -295,7 +295,8 @@ mod tests {
         let batch: Vec<Receipt> = (0..2).map(|slot| Receipt { slot, ..receipt }).collect();
         let own = sign_together(&batch, &cluster, &key());
 
-        // The key is the same, as it would be if a disk's identity were copied.
+        // A receipt that names another disk or incarnation must be rejected even if that disk has
+        // the same signing key, as it would if its identity were copied.
         for other in [
             Receipt {
                 disk: DiskId(4),

@@ -250,8 +250,9 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever other principals do, a new principal can allocate `first` and the reserve stays free,
-        /// provided that there are fewer than `kept / first` other principals.
+        /// However much the other principals allocate, a new principal can still allocate the small
+        /// amount `first`, and the reserve for nodes and operators stays free. This holds as long
+        /// as there are fewer than `kept / first` other principals.
         #[test]
         fn heavy_users_cannot_starve_others(
             acts in proptest::collection::vec((0u8..2, 1u64..70, any::<bool>()), 1..200),

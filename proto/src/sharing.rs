@@ -16,7 +16,7 @@ pub const MAX_RIGHTS: usize = 256;
 /// Maximum encoded size of a [`Setting`], in bytes.
 pub const MAX_SETTING_BYTES: usize = 64 << 10;
 
-/// What a right allows.
+/// A kind of operation that a bucket can allow callers to perform on its objects.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, JsonSchema,
 )]
@@ -77,7 +77,8 @@ impl Permission {
     }
 }
 
-/// Permissions on the objects with a prefix.
+/// Permissions that a bucket grants to one user or to everyone, for the objects whose names start
+/// with a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct Right {
     /// The user whose access keys have the right. Unset if everyone has the right, including
@@ -85,14 +86,16 @@ pub struct Right {
     pub user: Option<NodeName>,
     /// Prefix of the names that the right covers.
     pub prefix: String,
-    /// Whether the name, or the prefix of a listing, must equal `prefix`.
+    /// Whether the right requires an exact match. If so, the object name (or the prefix of a
+    /// listing) must equal `prefix`, not merely start with it.
     pub is_exact: bool,
     /// What the right allows.
     pub permissions: BTreeSet<Permission>,
 }
 
 impl Right {
-    /// Returns whether the right allows an operation on a name, or a listing of a prefix.
+    /// Returns whether this right grants `permission` for `name`, which is an object name or, for a
+    /// listing, the prefix to list.
     pub fn allows(&self, permission: Permission, name: &str) -> bool {
         self.permissions.contains(&permission)
             && if self.is_exact {

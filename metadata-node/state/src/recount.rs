@@ -74,7 +74,8 @@ pub struct Auditor {
     /// Number of stored shard digests, by pool. `striped` holds the expected number per chunk.
     digests: BTreeMap<PoolId, u64>,
     striped: BTreeMap<PoolId, u64>,
-    /// Bytes in multipart uploads, by their bucket's `made_at`.
+    /// The bytes that multipart uploads hold in each bucket. The key is the bucket's `made_at`
+    /// value.
     multipart_bytes: BTreeMap<u64, u64>,
     /// Whether the index of references is complete.
     is_indexed: bool,
@@ -84,7 +85,8 @@ pub struct Auditor {
     condemned: u64,
     groups: u64,
     events: u64,
-    /// By audit record number: the record's hash, and the previous hash that it states.
+    /// Maps the number of each audit record to two hashes: the record's own hash, and the hash that
+    /// the record stores for its predecessor.
     audit_hashes: BTreeMap<u64, ([u8; 32], [u8; 32])>,
 }
 

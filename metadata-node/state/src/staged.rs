@@ -5,7 +5,8 @@ use wmall_manifest::PartSum;
 use wmall_proto::chunk::MAX_CHUNKS_PER_COMMIT;
 use wmall_proto::{BucketName, ChunkId};
 
-/// Summary of a committed part, kept until its file is committed or its upload is fenced.
+/// Summary of a committed part of a large file. It is kept until the whole file is committed, or
+/// until the upload fence passes the upload, after which the upload can no longer commit.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StagedPart {
     /// Number of the chunk list that holds the part's chunks and manifest block.
@@ -17,7 +18,9 @@ pub(crate) struct StagedPart {
     pub(crate) chunk_size: u32,
     pub(crate) root: [u8; 32],
     pub(crate) block: ChunkId,
-    /// `Counters::rows_from` when the part was committed. Identifies the metadata incarnation.
+    /// The value of `Counters::rows_from` when the part was committed. A different current value
+    /// means that the part belongs to an earlier incarnation of the metadata, such as one before a
+    /// restore.
     pub(crate) rows_from: u64,
 }
 

@@ -14,7 +14,8 @@ pub(crate) const NO_PROCESS: [u8; 16] = [0; 16];
 pub(crate) struct NodeStarts {
     /// Random ID that the process generated.
     pub(crate) process: [u8; 16],
-    /// Highest start count seen for any copy of each disk.
+    /// For each disk, the highest start count that the disk or any copy of it has reported. The
+    /// start count is the number of times that a disk has been opened.
     pub(crate) disks: BTreeMap<DiskId, u64>,
     /// Whether every weight that the node requests needs operator approval.
     pub(crate) waits: bool,

@@ -34,7 +34,8 @@ const MAX_UPLOADS_PER_PRINCIPAL: usize = 256;
 pub(crate) struct PartOwner {
     pub(crate) owner: Actor,
     pub(crate) bytes: u64,
-    /// Whether the bytes are charged to the reserve for nodes and operators.
+    /// Whether the part's bytes count against the share of the budget that is reserved for nodes
+    /// and operators, instead of the shared budget.
     reserved: bool,
 }
 
@@ -200,7 +201,8 @@ mod tests {
         assert_eq!(add(&hoarder, 1, 213), Err(ErrorCode::OutOfBounds));
         add(&hoarder, 1, 212).unwrap();
 
-        // Other principals use up the budget, except for the share kept for small users.
+        // Other principals use up the budget for staged parts, except for the share that is kept
+        // for principals who have used little of it.
         for (n, mib) in [500, 500, 100, 100, 100, 65, 65].into_iter().enumerate() {
             let _ = add(&actor(Role::Client, &format!("other-{n}")), 2, mib);
         }

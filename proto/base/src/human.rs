@@ -61,7 +61,7 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
         .unwrap_or((number.trim_end(), ""));
     let digits = format!("{whole}{fraction}");
 
-    // "1.500" without a unit may mean fifteen hundred.
+    // Reject a fraction of a byte: in some locales "1.500" means fifteen hundred.
     let is_ambiguous = unit == 1 && !fraction.is_empty();
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) || is_ambiguous {
         return Err(invalid());

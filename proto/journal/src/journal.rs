@@ -114,8 +114,8 @@ impl Journal {
         self.enqueue(records, Box::new(done), false);
     }
 
-    /// Appends records whose purpose is to free space, such as those of a compaction. They may use the
-    /// reserve.
+    /// Appends records whose purpose is to free space, such as those of a compaction. Unlike
+    /// ordinary appends, they may use the space that the journal reserves for maintenance.
     pub fn append_maintenance(
         &self,
         records: Vec<Record>,

@@ -359,7 +359,8 @@ fn replay_segment(
 
 /// The reason no valid record was found at a position.
 enum ScanStop {
-    /// The end of the acknowledged data. Leftovers from a crash extend up to the given offset.
+    /// The acknowledged records end here. The value is the offset at which the remains of a write
+    /// that was interrupted by a crash end.
     Torn(u64),
     /// The invalid bytes had been synced, so they are corrupt and not merely an unfinished write.
     /// The value is the offset of a later record that proves the sync. A sealed segment needs no

@@ -31,7 +31,8 @@ const ZERO_FILL_MAX_BATCH_BYTES: u64 = 256 << 10;
 /// than this many bytes. Otherwise the space of every large batch would be written twice: first
 /// with zeros, then with data.
 const ZERO_FILL_MAX_MEAN_BATCH_BYTES: u64 = 128 << 10;
-/// Smoothing factor of the mean batch size: the latest batch has a weight of one in this many.
+/// Controls how slowly the moving average of the batch size changes. With a factor of N, the latest
+/// batch contributes 1/N of the new average.
 const MEAN_BATCH_SMOOTHING_FACTOR: u64 = 8;
 /// Minimum size in bytes at which a record with `Record::cold` set is written with direct I/O,
 /// bypassing the page cache.
@@ -499,8 +500,8 @@ impl Writer {
     }
 }
 
-/// Writes and syncs a segment's seal. Does nothing if recovery marked the tail as full, as it does for a
-/// segment that is already sealed.
+/// Writes and syncs the seal, the record that closes a segment. Does nothing if `tail` has no space
+/// left, which is how recovery represents a segment that is already sealed.
 fn seal_segment(tail: &AppendCursor, synced: u64) -> io::Result<()> {
     if tail.offset == tail.size {
         return Ok(());

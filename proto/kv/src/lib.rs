@@ -96,9 +96,9 @@ pub trait Store: Send + Sync + 'static {
     ) -> Result<Vec<Pair>, StoreError> {
         self.scan_within(prefix, after, (limit, usize::MAX))
     }
-    /// Like [`Store::scan`], with `bounds` as a maximum count and a byte budget. The scan stops after the
-    /// pair that reaches the budget, counting keys and values. A short page therefore need not be the last;
-    /// only an empty page marks the end.
+    /// Like [`Store::scan`], but `bounds` limits both the number of pairs and the total bytes of
+    /// their keys and values. The pair that reaches the byte limit is the last one returned. A
+    /// short page therefore need not be the last; only an empty page marks the end.
     fn scan_within(
         &self,
         prefix: &[u8],

@@ -18,7 +18,8 @@ static IDLE_BUFFERS: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 /// Returns a buffer of `length` bytes with arbitrary contents.
 pub(crate) fn take_or_allocate(length: usize) -> Vec<u8> {
     let mut idle = IDLE_BUFFERS.lock().unwrap_or_else(PoisonError::into_inner);
-    // Leave much larger buffers for callers that need them.
+    // Reuse a buffer only if it is at most twice as large as needed, so that larger buffers stay
+    // available for larger requests.
     let fits = |b: &Vec<u8>| b.capacity() >= length && b.capacity() / 2 <= length;
     let mut buffer = match idle.iter().rposition(fits) {
         Some(i) => idle.swap_remove(i),

@@ -86,7 +86,8 @@ impl Stripe {
             .is_some_and(|data| self.cut(data).is_ok_and(|again| again == folded))
     }
 
-    /// Decodes a chunk of `length` bytes from any `data` of its shards, which are indexed by slot.
+    /// Decodes a chunk of `length` bytes from its shards, which are indexed by slot. Any shards
+    /// will do, as long as there are at least `data` of them, the scheme's number of data shards.
     ///
     /// # Errors
     ///
@@ -128,7 +129,8 @@ impl Stripe {
         })
     }
 
-    /// Reconstructs the shard of `slot` from any `data` of the other shards.
+    /// Reconstructs the shard of `slot` from the other shards. At least `data` of them are needed,
+    /// the scheme's number of data shards.
     ///
     /// # Errors
     ///

@@ -146,7 +146,8 @@ mod tests {
         const BYTES: u64 = (1 << 20) + 5;
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(BALLAST_FILE_NAME);
-        // This is what `fallocate` leaves on ZFS.
+        // Create a sparse file, which has the right length but occupies no space. On ZFS,
+        // `fallocate` produces such a file.
         let sparse = || {
             File::create(&path)
                 .and_then(|file| file.set_len(BYTES).map(|()| file))

@@ -56,7 +56,8 @@ impl FolderLock {
 
 impl Drop for FolderLock {
     fn drop(&mut self) {
-        // Closing is not enough: a forked child holds a copy of the descriptor until it calls `exec`.
+        // Unlock explicitly. Closing the file might not release the lock, because a forked child
+        // holds a copy of the descriptor until it calls `exec`.
         let _ = FileExt::unlock(&self.0);
     }
 }

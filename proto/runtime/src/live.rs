@@ -56,7 +56,8 @@ impl LiveSection {
         self.full_keys().any(|known| known == full_key)
     }
 
-    /// Returns the live keys whose current value differs from the one in `other`.
+    /// Returns the keys that can change without a restart and whose current value differs from
+    /// their value in `other`.
     fn keys_differing_from(&self, other: &Table) -> impl Iterator<Item = &'static str> {
         self.keys
             .iter()

@@ -19,7 +19,8 @@ const PORT_COUNT: u16 = 20_480;
 /// Number of ports in one block.
 const PORTS_PER_BLOCK: u16 = 64;
 const PORT_BLOCK_COUNT: u16 = PORT_COUNT / PORTS_PER_BLOCK;
-/// Cooldown before a block is reused, unless no other block is available.
+/// Minimum time between two reservations of the same block of ports. It is ignored if no other
+/// block is available.
 const BLOCK_COOLDOWN: Duration = Duration::from_secs(600);
 
 /// A block of ports reserved by this process. Each port is handed out once.

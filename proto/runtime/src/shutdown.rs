@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::supervisor;
 
-/// A role that runs in the caller's task until shutdown is requested or a fatal error occurs.
+/// A future that runs a server, such as a data node, until shutdown is requested or a fatal error
+/// occurs.
 pub type Running<E> = Pin<Box<dyn Future<Output = Result<(), E>> + Send>>;
 
 /// Time that tasks may take to finish after shutdown is requested.

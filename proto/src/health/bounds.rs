@@ -20,5 +20,6 @@ pub const WRITES_WAIT_MS: u64 = 10_000;
 pub const FLAPPING_RETURNS: u64 = 5;
 /// Maximum age of the newest backup, in backup intervals.
 pub const BACKUP_INTERVALS: u64 = 2;
-/// Health warns if the completeness ratio may reach 0.70 within this many days, to leave time to buy disks.
+/// A health check warns if the cluster may be 70% full within this many days, to leave time to buy
+/// disks.
 pub const SOON_DAYS: u64 = 30;

@@ -41,7 +41,7 @@ pub struct GatewayStatus {
     pub report: Option<GatewayReport>,
 }
 
-/// A gateway's work in the last minute.
+/// The requests and bytes that a gateway handled in the last minute.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct Traffic {
     /// Requests that ended.
@@ -68,7 +68,7 @@ pub struct GatewayTraffic {
 }
 
 impl GatewayTraffic {
-    /// The headings of [`Self::cells`].
+    /// Column headings of the gateway traffic table, in the order of [`Self::cells`].
     pub const COLUMNS: [&str; 7] = [
         "gateway",
         "state",

@@ -528,7 +528,8 @@ fn unknown_or_stale_values_raise_no_findings() {
 fn findings_sort_by_severity_with_muted_last() {
     let mut all = healthy_status();
     for (code, breaks, _) in FAILURE_CASES {
-        // The capacity levels exclude each other, and the forecast is reported only at the lowest level.
+        // Leave out the capacity checks, which cannot all fail at once. The cluster has only one
+        // capacity level at a time, and the forecast is reported only at the lowest level.
         if !code.starts_with("CAPACITY") {
             breaks(&mut all);
         }

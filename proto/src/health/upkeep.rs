@@ -13,9 +13,10 @@ pub const UPKEEP_CODES: [&str; 2] = ["MOVE_STALLED", "MIRROR_BEHIND"];
 /// bucket).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MirrorReport {
-    /// The lag beyond which the mirror is behind, in milliseconds.
+    /// How far the mirror may lag behind its source before a health check warns, in milliseconds.
     pub max_lag_ms: u64,
-    /// How long the pass took in milliseconds, if it has copied everything.
+    /// Duration of this round of copying in milliseconds. `None` unless the round has copied
+    /// everything.
     pub completed_in_ms: Option<u64>,
 }
 
@@ -47,7 +48,8 @@ pub struct Upkeep {
 }
 
 impl Upkeep {
-    /// Returns the age of the oldest change that a mirror may lack, in milliseconds.
+    /// Returns how far `mirror` may lag behind its source, in milliseconds. This is the time since
+    /// its last complete round of copying started, or else since its first report.
     pub fn lag_ms(&self, mirror: &MirrorStatus) -> u64 {
         self.now_ms.saturating_sub(mirror.current_at_ms)
     }

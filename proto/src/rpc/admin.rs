@@ -88,8 +88,9 @@ pub enum UserCommand {
     Revoke {
         /// Name of the principal.
         name: NodeName,
-        /// Role of the principal. If `None`, the one role under which the name is known. An explicit role
-        /// need not be known to the cluster.
+        /// Role of the principal. If `None`, the cluster must know the name under exactly one role,
+        /// and uses that role. An explicit role is accepted even if the cluster does not know the
+        /// principal.
         role: Option<Role>,
     },
     /// Replaces a user's scopes. An empty list removes all permissions.
@@ -126,7 +127,8 @@ pub enum UserCommand {
     },
     /// Lets access keys and public buckets work again after a restore.
     AllowAccess,
-    /// Changes moves, lifecycle rules, mirrors or pools.
+    /// Starts moving objects to another pool, changes a lifecycle rule, records a mirror's
+    /// progress, or removes a pool.
     Upkeep(UpkeepCommand),
     /// Like [`Self::CreateKey`], with the id and the secret that another S3 service issued.
     ImportKey {

@@ -90,7 +90,8 @@ pub enum Response {
         /// their chunks are listed. After fetching them, the disk may report only these groups as
         /// clean.
         dirty: Vec<(crate::PoolId, crate::PgId)>,
-        /// Incarnation of the metadata in which the Raft indices are valid.
+        /// Identifies the incarnation of the metadata, which changes with every restore. The Raft
+        /// indexes in this response are valid only within that incarnation.
         epoch: u64,
         /// Raft index at which the page was read.
         as_of: u64,

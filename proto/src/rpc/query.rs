@@ -204,8 +204,8 @@ pub enum Query {
     Keyring(BucketName),
     /// Returns whether access keys and public buckets are suspended after a metadata restore.
     AccessHeld,
-    /// Lists moves and mirrors. For a user, the result covers only the buckets that the user may
-    /// read.
+    /// Lists the jobs that move objects between pools, and the mirrors that copy buckets. For a
+    /// user, the result covers only the buckets that the user may read.
     Upkeep,
     /// Previews a move for one page of the bucket's objects, starting at the cursor.
     MovePlan(MoveRequest, Cursor),
@@ -229,7 +229,8 @@ pub enum Query {
     Sharing(BucketName),
     /// Returns a document that is stored with a bucket, such as its CORS configuration.
     Document(BucketName, Document),
-    /// Fails unless the caller has a permission on a name.
+    /// Checks that the caller has the given permission for this object name in this bucket, and
+    /// fails otherwise.
     Permits(BucketName, ObjectName, Permission),
     /// Like [`Query::File`], for the part with this number of a multipart upload.
     PartFile(BucketName, Multipart, u32),

@@ -23,7 +23,8 @@ use crate::{State, keys};
 /// A position in a listing: a name, and the number of its last listed version.
 struct ListingPosition {
     name: Vec<u8>,
-    /// `u64::MAX` for the current object, and 0 for the position after all versions of the name.
+    /// The number of the last listed version. `u64::MAX` stands for the current object, and 0 for
+    /// the position after all versions of the name.
     number: u64,
 }
 
@@ -66,7 +67,9 @@ fn common_prefix_of<'a>(listing: &VersionListing, name: &'a ObjectName) -> Optio
         .filter(|_| !listing.delimiter.is_empty())
 }
 
-/// Returns the position after a version, or after its common prefix.
+/// Returns the position from which a listing continues after version `number` of `name`. If the
+/// listing groups the name under a common prefix, the position is after every name with that
+/// prefix.
 fn position_after(listing: &VersionListing, name: &ObjectName, number: u64) -> ListingPosition {
     // UTF-8 never contains 0xff, so this position sorts after every name with the prefix.
     let name = common_prefix_of(listing, name).map_or(name.as_str().into(), |prefix| {
@@ -76,7 +79,7 @@ fn position_after(listing: &VersionListing, name: &ObjectName, number: u64) -> L
 }
 
 impl State {
-    /// Looks up a version.
+    /// Looks up the object version or delete marker that `wanted` refers to.
     pub fn inspect(
         &self,
         wanted: &VersionRef,
@@ -170,7 +173,9 @@ impl State {
         Ok(found)
     }
 
-    /// Lists versions. As in `delimited.rs`, the scan seeks past each common prefix.
+    /// Returns one page of a bucket's object versions. Names that share a prefix up to the
+    /// delimiter are listed as one entry, and the scan skips the rest of them, as in
+    /// `delimited.rs`.
     pub(super) fn list_versions(
         &self,
         topology: &Topology,

@@ -19,9 +19,10 @@ pub(super) struct ReferenceRecount {
     /// Compares each file's reference count with its entries in the index of references.
     pub(super) indexed: Tally<FileId>,
     pub(super) chunks: Tally<(PoolId, ChunkId)>,
-    /// Compares the numbers and lengths of the stored lists with what their owners state.
+    /// Compares the number and length of each stored chunk list with those expected by the file,
+    /// staged part or queued release that owns the list.
     lists: Tally<(u64, u64)>,
-    /// The distinct sets of pools that own lists.
+    /// Each distinct set of pools in which the chunks of some chunk list are stored.
     pool_sets: Vec<Vec<PoolId>>,
     /// For each list, the index of its owner's set in `pool_sets` plus one, or 0 if the owner has
     /// not been seen. Stored in pages of consecutive list numbers.
@@ -32,7 +33,8 @@ pub(super) struct ReferenceRecount {
 }
 
 impl ReferenceRecount {
-    /// Records that a file, a staged part or a pending release owns a list.
+    /// Records that a file, a staged part or a queued release expects chunk list number `list` to
+    /// exist, with `length` chunks that are stored in `pools`.
     pub(super) fn add_owner(&mut self, list: u64, length: u64, pools: &[PoolId]) {
         self.lists.add_expected((list, length), 1);
 

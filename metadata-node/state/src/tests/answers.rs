@@ -54,7 +54,7 @@ proptest! {
     fn any_history_applies_a_request_at_most_once(
         steps in proptest::collection::vec((0u8..8, 0usize..40, 0u64..200_000), 1..120),
     ) {
-        // Enough for about ten responses.
+        // Limit the response cache to about ten responses.
         const MAX_BYTES: usize = 1100;
         let mut m = Machine::new();
         m.ahead_ms = 1_000_000;

@@ -23,8 +23,8 @@ fn store(content: u64, purpose: Purpose) -> Command {
     }
 }
 
-/// Builds a command that copies a version with this origin, or a delete marker if the origin is a
-/// multiple of three.
+/// Builds a command that copies source version `origin` to the object `x`. If `origin` is a
+/// multiple of three, the copied version is a delete marker.
 fn copy(origin: u64) -> Command {
     match origin % 3 {
         0 => change("x", None, VersionChange::CopyMarker(origin)),

@@ -214,7 +214,8 @@ fn recommitted_condemned_chunk_is_not_deleted() {
     let seen = m.state.condemned(m.index, 10).unwrap();
     assert_eq!(seen.len(), 2, "the chunk, and the block of the manifest");
 
-    // A claim without receipts does not revive the chunk; a commit with receipts does.
+    // The chunk is marked for deletion. A commit can clear that mark only if it has receipts for
+    // the chunk.
     let claim = file(vec![chunk(1, &[])], Ack::All);
     assert_eq!(
         m.run(claim.clone()).unwrap(),
@@ -231,7 +232,8 @@ fn recommitted_condemned_chunk_is_not_deleted() {
     );
     m.recount();
 
-    // The chunk is condemned again by a later entry, so the stale delete command does not apply.
+    // A later entry marks the chunk for deletion again. The delete command was prepared for the
+    // first mark, so it has no effect.
     m.run(remove("x", true)).unwrap();
     let unpin = NameCommand::Unpin {
         file: file_of(&[1]),
@@ -458,7 +460,8 @@ fn fenced_upload_cannot_commit_and_loses_its_parts() {
     };
     assert_eq!(references(&m), 1, "the part that waits holds it");
 
-    // A part that was sent twice is charged once, and not at all after its upload is fenced.
+    // A part that was sent twice counts towards the quota once. It stops counting when its upload
+    // has expired and the part is dropped.
     m.run(Command::FenceUploads { before_ms: 71 }).unwrap();
     m.run(Command::DropParts(vec![(upload(70), POOL, 0)]))
         .unwrap();

@@ -39,7 +39,7 @@ fn existing_objects_are_indexed_while_names_change() {
         (Enforcement::Indexing, None)
     );
 
-    // These names lie on both sides of the scan's cursor.
+    // Change both names that the scan has already passed and names that it has yet to reach.
     for command in [
         remove("0001", true),
         remove("1400", true),

@@ -526,7 +526,8 @@ fn ticket_overflow_sets_and_renews_a_dirty_mark() {
     let (listed, groups, as_of) = m.missing(3);
     assert!(listed.contains(&id(5000)));
 
-    // Another write misses the disk during the backfill, so the dirty mark must survive `CloseTickets`.
+    // The disk misses another write during its backfill, so its placement group must stay dirty
+    // after `CloseTickets`.
     m.commit(vec![chunk(6000, &[0, 1])], Ack::Quorum).unwrap();
     m.close(3, &listed, groups, as_of);
     assert_eq!(m.tickets(), 0);
@@ -584,8 +585,9 @@ fn groups_closest_to_data_loss_are_listed_first() {
     assert_eq!((&groups, &dirty), (&vec![(other, PgId(0))], &groups));
 }
 
-/// A restore or a disk failure sets dirty marks without a Raft index, so a mark set after the listing can
-/// look older than it.
+/// A listing of missing pieces must say which groups are dirty. Comparing Raft indexes later is not
+/// enough: a restore or a disk failure marks a group dirty without an index, so a mark set after
+/// the listing can look older than the listing.
 #[test]
 fn group_with_only_tickets_is_not_listed_as_dirty() {
     let mut m = Machine::new();

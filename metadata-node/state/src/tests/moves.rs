@@ -92,8 +92,8 @@ fn source_counts_until_the_move_completes() {
     listed.sort();
     assert_eq!((listed.contains(&id(1)), groups), (true, vec![GROUP]));
 
-    // An upload that started before the move has the source's receipt. It counts, and the new disk gets a
-    // ticket.
+    // An upload that started before the move has a receipt from the slot's old disk. That receipt
+    // counts towards the write quorum, and the new disk gets a repair ticket.
     let mut before = chunk(2, &[0, 1]);
     before.promises[0].disk = DiskId(1);
     assert_eq!(code(m.commit(vec![before], Ack::Quorum)), Ok(()));
@@ -432,7 +432,7 @@ fn failed_disk_counts_again_once_reverified() {
     );
     assert_eq!(m.state.work_of(&[DiskId(1)]), [DiskId(1)]);
 
-    // A dirty slot is not turned into a merely unverified one.
+    // `MarkUnverified` is weaker than `MarkDirty`, so it must not replace an existing dirty mark.
     m.run(Command::MarkDirty(DiskId(2))).unwrap();
     let marked = row(&m).dirty_at[1];
     m.run(Command::MarkUnverified(DiskId(2))).unwrap();

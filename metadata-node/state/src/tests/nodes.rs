@@ -86,7 +86,8 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
     m.close(1, &all.0, all.1, all.2);
     assert!(m.is_disk_clean(1));
 
-    // The older copy continues from the count it was given. Then the original disk registers again.
+    // The older copy of the disk registers again, continuing from the start count that it was
+    // assigned. Then the original disk returns, and is now the one that looks stale.
     assert_eq!(m.register_with_starts(1, 12, 7), registered(7));
     assert!(m.is_disk_clean(1) && m.copies_seen() == 1);
     assert_eq!(m.register_with_starts(1, 13, 6), registered(8));
@@ -350,7 +351,8 @@ fn large_weight_or_zone_change_needs_approval() {
         "to ask again changes nothing"
     );
 
-    // The operator applies the reviewed draft. Later requests stay pending.
+    // The operator applies the layout draft as it was reviewed. Changes that the node requests
+    // after the review still need approval.
     m.operate(Operate::StageWaiting { node: node.clone() })
         .unwrap();
     let draft = m.state.draft();

@@ -127,7 +127,7 @@ fn job_pauses_resumes_and_ends_once_disks_are_empty() {
     change(&mut m, 1, JobChange::Resume).unwrap();
     assert!(!disk(&m, 1).drain_paused);
 
-    // The job does not end until the disk is empty, whatever the leader proposed.
+    // The job keeps running until the disk is empty, even if the leader proposes to end it.
     operate(&mut m, Operate::EndJobs(vec![1])).unwrap();
     assert_eq!(m.state.jobs()[0].state, JobState::Running);
 

@@ -74,7 +74,8 @@ fn rebuild_recovers_files_and_opens_repair_tickets() {
     let audit = auditor.finish();
     assert_eq!((audit.files, audit.chunks, audit.troubles), (2, 5, vec![]));
 
-    // Chunk 1 can be read as a single-chunk file while it exists. That file holds no reference.
+    // As long as chunk 1 exists, it can be read as a single-chunk file. That file does not add to
+    // the chunk's reference count.
     let alone = file_of_one_chunk(id(1), CHUNK).unwrap();
     assert_eq!(file(&m.state, alone), Some(vec![id(1)]));
     assert_eq!(

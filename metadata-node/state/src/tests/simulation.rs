@@ -417,8 +417,9 @@ impl Sim {
         }
     }
 
-    /// Like `existing`, but counts only pieces on the replica set's disks and sources that have not failed
-    /// permanently.
+    /// Counts a chunk's pieces on the disks of its replica set, including disks that a slot is
+    /// moving away from. Permanently failed disks are ignored, and duplicates of one shard count
+    /// once.
     fn reachable(&self, chunk: &ChunkId) -> usize {
         let topology = self.m.state.topology();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
@@ -468,7 +469,8 @@ impl Sim {
         }
         self.follow_feed(disk);
 
-        // Exclude groups that failed, and groups that have been listed twice.
+        // Stop asking for a placement group once its backfill has failed or it has been listed
+        // twice.
         let mut exclude = BTreeSet::new();
         let mut seen = BTreeSet::new();
         loop {
@@ -649,8 +651,8 @@ impl Sim {
             now_ms: self.m.index,
         };
 
-        // Repair halts take effect only some of the time. During the final healing, an operator always
-        // overrides them.
+        // Let the planner halt repairs only at every third Raft index. During the repairs that end
+        // the simulation, always override a halt, as an operator would.
         let policy = Policy {
             together_ms: 3,
             override_halt: !may_be_late || !self.m.index.is_multiple_of(3),

@@ -415,7 +415,8 @@ fn open_damaged_skips_only_the_corrupt_record() {
     }
 }
 
-/// Until a sync marker is written, no later record proves that the last batch was durable.
+/// Recovery tells corruption from an unfinished write by finding a later record that proves the
+/// data was synced. For the last batch, only the sync marker provides that proof.
 #[test]
 fn sync_marker_exposes_corruption_in_the_last_batch() {
     let disk = SimDisk::new();
@@ -631,7 +632,8 @@ fn gaps_are_detected_and_reserve_is_enforced() {
     });
     assert!(receiver.recv().unwrap());
 
-    // The free space left in the reserve segment is also kept for maintenance.
+    // Once the journal has grown into the space reserved for maintenance, it rejects ordinary
+    // appends even if they would fit in the current segment.
     assert!(matches!(
         journal.append_and_wait(vec![record(8, 10)]),
         Err(AppendError::Full)

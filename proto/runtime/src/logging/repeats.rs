@@ -28,7 +28,8 @@ const REFILL_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 struct CallSiteTokenBucket {
     tokens: u32,
-    /// Time up to which tokens have been credited.
+    /// The time up to which the bucket has been refilled with tokens. The next refill covers the
+    /// time since then.
     refilled_at: Instant,
     suppressed: u64,
 }
@@ -69,7 +70,7 @@ impl CallSiteTokenBucket {
 
 /// The rate-limiting filter. Keeps one entry for each call site that has logged.
 pub(super) struct LogRateLimiter {
-    /// `None` if the log format is human-readable text.
+    /// The formatter for JSON log lines, or `None` if the log format is human-readable text.
     json: Option<JsonLines>,
     call_sites: Mutex<HashMap<Identifier, CallSiteTokenBucket>>,
 }

@@ -230,7 +230,8 @@ impl<S: OnDisk> Store for Buffered<S> {
                 return Ok(value.clone());
             }
         }
-        // A key that is in neither table is already in the engine, or does not exist.
+        // No change to this key is buffered or being flushed, so the database engine has its
+        // current value, if any.
         self.shared.engine.get(key)
     }
 
@@ -304,8 +305,8 @@ impl<S: OnDisk> Store for Buffered<S> {
         drop(tables);
 
         if should_flush {
-            // Taking the lock prevents a lost wakeup: the thread has seen the new bytes or is already
-            // waiting.
+            // Take the lock briefly, so that the flush thread cannot miss the notification.
+            // Afterwards that thread either sees the newly buffered bytes or is already waiting.
             drop(self.shared.lock_flush_status());
             self.shared.changed.notify_all();
         }

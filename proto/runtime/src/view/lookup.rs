@@ -16,7 +16,8 @@ struct LookupSources {
     tables: Arc<TableSearchFn>,
 }
 
-/// Serves point lookups from a memtable and from the tables that hold all earlier changes.
+/// Looks up single keys in an LSM tree: in a memtable for recent changes, and in the on-disk tables
+/// for all earlier ones.
 pub(super) struct PointLookup {
     sources: RwLock<LookupSources>,
     /// Held during a refresh, so that older tables never replace newer ones.

@@ -133,7 +133,9 @@ impl OpenLsmTree {
         self.lookup.get(key)
     }
 
-    /// Updates the lookup path after an attempt to flush, and passes `result` through.
+    /// Tells lookups the outcome of a memtable flush, and returns `result` unchanged. After a
+    /// success, lookups switch to the new memtable. After a failure, they must go through the tree
+    /// itself, which still has the unflushed changes.
     fn record_flush(&self, result: lsm_tree::Result<()>) -> lsm_tree::Result<()> {
         match result {
             Ok(()) => self.lookup.after_flush(),
@@ -417,7 +419,8 @@ impl Store for LsmStore {
     }
 
     fn flush(&self) {
-        // `guard` records any failure, and the owner sees it through `failed`.
+        // The error can be ignored here: `run_or_mark_suspect` records it, and `Store::failed`
+        // reports it later.
         let _ = self
             .trust
             .run_or_mark_suspect("writing", || self.active_tree().flush());
@@ -441,8 +444,9 @@ impl Freeze for LsmStore {
         let tree = self.active_tree();
         let trust = self.trust.clone();
         let pairs = trust.run_or_mark_suspect("listing", || {
-            // The lock keeps out half-applied batches. The engine's iterator pins the tables and memtable
-            // that it started with, regardless of later compactions and flushes.
+            // Hold the writers' lock while creating the iterator, so that it sees no half-applied
+            // batch. The iterator then keeps the tables and the memtable that it started with,
+            // regardless of later compactions and flushes.
             let _written = tree
                 .last_flush
                 .lock()

@@ -15,7 +15,8 @@ use super::lookup::PointLookup;
 use super::trust::DatabaseFailureTracker;
 use crate::volume::free_bytes;
 
-/// Compactions that one new table can trigger: into the first level, and from there downwards.
+/// Number of compactions attempted in one pass. One new table can require several: one into the
+/// first level, and more from there to deeper levels.
 const COMPACTIONS_PER_PASS: usize = 3;
 /// Minimum size in bytes of a write that switches the tree to the large first level, `BULK_FIRST_LEVEL_SIZE`.
 const MIN_BULK_WRITE_BYTES: u64 = 64 << 20;
@@ -80,8 +81,8 @@ struct CompactionState {
     tree: AnyTree,
     lookup: Arc<PointLookup>,
     seqno: SequenceNumberCounter,
-    /// Number of small writes that remain until the last bulk write no longer selects the large
-    /// first level.
+    /// Countdown that a bulk write restarts and each smaller write decrements. Until it reaches
+    /// zero, the tree expects more bulk writes and prefers the large first level.
     bulk_writes_left: AtomicU8,
 }
 
@@ -89,8 +90,8 @@ impl CompactionState {
     /// Runs one compaction pass. Old versions of a key are never read, so none are kept.
     fn run_compaction_pass(&self) -> lsm_tree::Result<()> {
         let free = || free_bytes(&self.tree.tree_config().path).unwrap_or(0);
-        // Postpone compaction if space is low. Running out of space would force a rebuild, whereas
-        // more runs only slow reads down.
+        // Postpone compaction if disk space is low. Running out of space would force a rebuild of
+        // the database, whereas leaving level 0 uncompacted only slows reads down.
         if self.tree.l0_run_count() < MAX_POSTPONED_RUNS
             && free() < self.tree.disk_space().min(MIN_FREE_BYTES_FOR_COMPACTION)
         {

@@ -68,7 +68,8 @@ mod tests {
         assert_eq!(store.get(b"a1").unwrap().unwrap(), b"v-a1");
         drop(beside);
 
-        // An abandoned replacement leaves no data in the next one.
+        // A new staging store starts empty, even if the previous one was filled and never swapped
+        // in.
         let beside = store.beside().unwrap();
         assert!(beside.scan(b"", None, 10).unwrap().is_empty());
         beside
@@ -238,11 +239,13 @@ mod tests {
 
     const BATCHES: u32 = 150;
     const FLIPS: usize = 1000;
-    /// Environment variable that tells a child process of this test which flip to start with.
+    /// Environment variable that tells a child process of the corruption test the number of the
+    /// first bit flip to try.
     const FIRST_FLIP: &str = "WMALL_FIRST_FLIP";
 
-    /// A corrupt length field can make an engine abort the process, so the flips run in child processes.
-    /// After an abort the view must be marked suspect, and a new child continues with the next flip.
+    /// Corrupts a database by flipping one bit at a time. This runs in child processes, because a
+    /// corrupt length field can make the database engine abort. After an abort, the database must
+    /// be marked for a rebuild, and a new child continues with the next bit flip.
     #[test]
     fn a_flipped_byte_in_a_view_is_never_read_as_something_else() {
         let Ok(first) = std::env::var(FIRST_FLIP) else {
@@ -289,7 +292,7 @@ mod tests {
         flip_bytes::<LsmStore>(first.max(FLIPS)..2 * FLIPS);
     }
 
-    /// Writes a view and returns its directory.
+    /// Creates a database under `directory`, fills it with the test batches, and returns its path.
     fn write_view<S: OnDisk>(directory: &std::path::Path) -> std::path::PathBuf {
         let whole = directory.join("whole");
         let store = S::create_anew(&whole).unwrap();
@@ -302,8 +305,8 @@ mod tests {
         whole
     }
 
-    /// Flips one bit at a time in an engine's files. Reads must either return exactly what was written up to
-    /// the view's recorded position, or fail and cause a rebuild.
+    /// Flips one bit at a time in a database's files. The database must then either return exactly
+    /// what was written up to the last batch that it says it has, or fail and cause a rebuild.
     fn flip_bytes<S: OnDisk>(flips: std::ops::Range<usize>) {
         let directory = tempfile::tempdir().unwrap();
         let whole = write_view::<S>(directory.path());

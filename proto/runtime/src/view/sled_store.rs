@@ -227,7 +227,8 @@ impl Store for SledStore {
     }
 
     fn tidy(&self) {
-        // `guard` records any failure, and the owner sees it through `failed`.
+        // The error can be ignored here: `run_or_mark_suspect` records it, and `Store::failed`
+        // reports it later.
         let _ = self.trust.run_or_mark_suspect("removing a tree", || {
             self.remove_tree(self.inactive_tree_name())
         });

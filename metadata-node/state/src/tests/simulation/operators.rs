@@ -120,7 +120,7 @@ impl Sim {
             }
         };
 
-        // This may fail, since the successor may be part of another job.
+        // The command may fail, since the replacement disk may be part of another job.
         let _ = self.m.run(Command::Operate(operate));
 
         let ended: Vec<u64> = self.m.state.jobs().iter().map(|j| j.number).collect();

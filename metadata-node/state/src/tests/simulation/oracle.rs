@@ -56,8 +56,9 @@ impl Sim {
         assert_eq!(self.follower, *now, "seed {seed}: the map by its changes");
     }
 
-    /// Returns whether a corrupted piece of the chunk may still count. A piece lost before its commit is
-    /// reported only once its disk sees the commit in the feed.
+    /// Returns whether the state machine may still believe that a corrupted piece of the chunk is
+    /// intact. If a piece is lost before its commit, the disk reports the loss only once it sees
+    /// that commit in the commit feed.
     fn has_unreported_corruption(&self, chunk: &ChunkId) -> bool {
         let behind = |disk: &DiskId| {
             self.disks[disk].feed_position < self.m.index || !self.disks[disk].alive
@@ -67,7 +68,8 @@ impl Sim {
             .any(|(disk, rotted)| rotted == chunk && !self.has_any(*disk, chunk) && behind(disk))
     }
 
-    /// Checks the invariants that must hold after every step, above all that every piece that counts exists.
+    /// Checks the invariants that must hold after every step. Above all, every piece that the state
+    /// machine reports as live must really be on its disk.
     pub(crate) fn check(&mut self, seed: u64) {
         self.check_map_deltas(seed);
 
@@ -184,8 +186,9 @@ impl Sim {
             .iter()
             .any(|c| self.reachable(c) < self.scheme.needed());
         if gone {
-            // Wipes and corruption exceeded what the scheme tolerates. The reported grades were checked
-            // above.
+            // Data may be lost only if wipes or corruption destroyed more pieces than the
+            // redundancy scheme tolerates. The redundancy grades that the state machine reports
+            // were checked above.
             assert!(
                 self.destructive_events > 0,
                 "seed {seed}: lost without a wipe or rot"

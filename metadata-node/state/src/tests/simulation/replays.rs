@@ -1,5 +1,6 @@
-//! Simulates purges, deletions, fences, restores, and a client that replays old commits and claims. Every
-//! replayed commit that is accepted must have its pieces on the disks.
+//! Simulates purges, chunk deletions, advances of the upload fence, metadata restores, and a client
+//! that resends old commits with or without their receipts. If a resent commit is accepted, its
+//! pieces must be on the disks.
 
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::NameCommand;
@@ -26,12 +27,14 @@ pub(crate) struct Replays {
     pub(crate) expired: u64,
 }
 
-/// Time from the start of an upload until it can be fenced, in Raft entries.
+/// How long an upload may take before the upload fence can stop it from committing. The simulation
+/// measures time in Raft entries.
 const GRACE: u64 = 25;
 
 impl SimDisk {
-    /// Drops a piece whose chunk was deleted or moved away. Keeps it as uncommitted if the fence has not
-    /// passed its retention timestamp.
+    /// Drops a piece whose chunk was deleted or moved to another disk. If an upload that has a
+    /// receipt for the piece could still commit, the piece is kept and marked as uncommitted
+    /// instead.
     pub(crate) fn release(&mut self, chunk: &ChunkId) {
         let fence = self.fenced_before_ms;
         match self.pieces.get_mut(chunk) {
@@ -115,8 +118,8 @@ impl Sim {
         );
     }
 
-    /// Retries an earlier commit, or resends it as a new request, either with its old receipts or as a claim
-    /// without receipts.
+    /// Sends a random earlier commit again. It is sent as a retry of the same request, as a new
+    /// request with its old receipts, or as a new request without receipts.
     pub(crate) fn replay(&mut self) {
         let count = self.replays.seen.len() as u64;
         if count == 0 {

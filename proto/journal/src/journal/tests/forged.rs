@@ -5,8 +5,9 @@ use super::*;
 use crate::error::OpenError;
 use crate::options::{Nonces, Options, Record};
 
-/// Returns a record whose payload is `copy` from offset `at` on, so that each copied record lands at the
-/// offset in its own header.
+/// Returns a record whose payload is the segment `copy`, from offset `at` on. If that payload is
+/// written at offset `at`, every record inside it lands at the offset that its own header states,
+/// and so looks genuine.
 fn forged_record(copy: &[u8], at: u64) -> Record {
     let payload = copy[at as usize..].to_vec();
     Record {

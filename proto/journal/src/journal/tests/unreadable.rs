@@ -275,7 +275,8 @@ fn torn_tail_with_unreadable_sectors_is_zeroed() {
     file.write_at(&torn, tail)
         .and_then(|()| file.sync_data())
         .unwrap();
-    // These sectors would be partly overwritten by unaligned 1 MiB steps that start at the tail.
+    // Make the sectors 1 MiB and 2 MiB after the tail unreadable. If recovery wrote its zeros in
+    // unaligned 1 MiB steps, it would overwrite only part of each, which fails.
     for end in [1u64 << 20, 2 << 20] {
         disk.lose_sector("0000000000.seg", (tail + end) as usize / SECTOR);
     }
