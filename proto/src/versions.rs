@@ -130,7 +130,7 @@ impl Retention {
 /// What protects a version from deletion.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct ObjectLock {
-    /// Protection until a time.
+    /// Protects the version from deletion until a fixed time.
     pub retention: Option<Retention>,
     /// Protection until an administrator of the bucket lifts it.
     pub legal_hold: bool,
@@ -160,7 +160,7 @@ impl ObjectLock {
     }
 }
 
-/// The retention of a new version that has none of its own.
+/// The retention that a bucket gives to each new version that is written without a retention.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct DefaultRetention {
     /// Who can end the retention early.
@@ -178,7 +178,8 @@ pub enum Versioning {
     Off,
     /// Every write adds a version.
     Enabled,
-    /// A write replaces the version `null`. The other versions stay.
+    /// New writes are not versioned: each replaces the version whose id is `null`. Existing
+    /// numbered versions are kept.
     Suspended,
     /// Like `Enabled`, and versions can be locked. A bucket cannot leave this state.
     Locking(Option<DefaultRetention>),
@@ -190,7 +191,8 @@ impl Versioning {
         matches!(self, Self::Enabled | Self::Locking(_))
     }
 
-    /// Returns whether a bucket locks each new object, by its retention or by Object Lock.
+    /// Returns whether a bucket protects every new object from deletion. It does if its rules set a
+    /// retention period, or if it uses Object Lock with a default retention.
     pub fn protects(self, rules: &BucketRules) -> bool {
         rules.retention_ms > 0 || matches!(self, Self::Locking(Some(_)))
     }
@@ -265,7 +267,7 @@ impl fmt::Display for VersionRef {
     }
 }
 
-/// A change of one version.
+/// An operation on one version of an object, such as deleting it or changing its tags or lock.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum VersionChange {
     /// Deletes the version, so that the previous one may become current. Without a version id, a bucket with versioning

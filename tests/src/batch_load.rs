@@ -12,7 +12,7 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName};
 
 use crate::{Cluster, bytes};
 
-/// Number of files in one load. They are sent in bursts, over about a second.
+/// Number of files that one `BatchLoad` uploads. They are sent in bursts, over about a second.
 const FILES_PER_LOAD: u64 = 400;
 const FILES_PER_BURST: u64 = 40;
 

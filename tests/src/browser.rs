@@ -24,8 +24,9 @@ impl Browser {
         }
     }
 
-    /// Signs in with the response that `sign` gives to the challenge, and checks that another
-    /// visitor cannot use that response.
+    /// Returns a browser that is signed in to the explorer. `sign` receives the login challenge and
+    /// returns the signed response. Also asserts that a browser without this one's cookies cannot
+    /// sign in with that response.
     pub fn signed_in(devnet: &Path, sign: impl FnOnce(&str) -> String) -> Self {
         let mut this = Self::new(devnet);
         let (head, page) = this.request("GET /login", "");

@@ -53,9 +53,11 @@ impl Cluster {
         Self::up_with(&[])
     }
 
-    /// Starts a cluster with extra options for `wmall devnet up`. Unless they include `--scheme`, a `3x` pool
-    /// is created if there are at least three data nodes. Unless they include `--pgs`, it has 64
-    /// placement groups, because grading and comparing each group costs CPU time.
+    /// Starts a cluster with extra options for `wmall devnet up`.
+    ///
+    /// Without `--scheme`, a `3x` pool is created if there are at least three data nodes. Without
+    /// `--pgs`, the pool has only 64 placement groups, because the background checks of each group
+    /// cost CPU time.
     pub fn up_with(options: &[&str]) -> Self {
         Self::up_with_env(&[], options)
     }
@@ -83,7 +85,8 @@ impl Cluster {
         Self::up_with_binary(&binary(), environment, options)
     }
 
-    /// Like `up_without_defaults`, with another `wmall`. A node that is restarted runs the binary under test.
+    /// Like `up_without_defaults`, but starts the cluster with the `wmall` binary at `program`. A
+    /// node that is restarted later runs the binary under test instead.
     pub fn up_with_binary(program: &Path, environment: &[(&str, &str)], options: &[&str]) -> Self {
         let cluster = Self {
             dir: tempfile::tempdir().unwrap(),
@@ -274,7 +277,8 @@ impl Cluster {
         stdout.lines().last().expect("a CID").to_string()
     }
 
-    /// Stores one file per seed with `--ack all`. Each has `length` bytes plus 1000 times its seed.
+    /// Stores one pseudo-random file for each seed, with `--ack all`. A file is
+    /// `length + 1000 * seed` bytes long.
     pub fn put_files(&self, seeds: Range<u64>, length: usize, options: &[&str]) -> Files {
         let put = |seed: u64| {
             let content = bytes(seed, length + 1000 * seed as usize);

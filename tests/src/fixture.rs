@@ -9,7 +9,7 @@ use wmall_transport::{Identity, Issuer, create_authority};
 
 use crate::{Cluster, repository};
 
-/// The commits of the releases.
+/// This constant and the next three are the Git commits from which earlier releases are built.
 pub const FORMAT_1: &str = "2de30fd";
 pub const FORMAT_2: &str = "11ddd0a";
 pub const V0_2_0: &str = "929e7272";
@@ -29,7 +29,8 @@ pub fn built_release(commit: &str) -> Option<PathBuf> {
     crate::skip::unless(!directory.is_empty(), &errors).then(|| directory.trim().into())
 }
 
-/// Returns the directory of a release if `tests/older.sh` has built it, as the tier `test-all` does.
+/// Returns the directory that holds an earlier release's binary, or `None` if `tests/older.sh` has
+/// not built it yet. The test tier `test-all` runs that script.
 pub fn cached_release(commit: &str) -> Option<PathBuf> {
     let home = std::env::var_os("CARGO_HOME")
         .map(PathBuf::from)

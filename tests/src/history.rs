@@ -13,7 +13,8 @@ pub enum RegisterRequest {
     Put(u64),
     /// Sets the value only if the name does not exist.
     PutIfAbsent(u64),
-    /// Sets the second value only if the current value equals the first.
+    /// A compare-and-swap, with the fields `(expected, new)`. Writes `new` only if the current
+    /// value is `expected`.
     PutIfMatch(u64, u64),
     /// Removes the name.
     Remove,

@@ -206,7 +206,7 @@ fn defining_module(
     reexports: &BTreeMap<(String, String), Vec<String>>,
 ) -> Option<String> {
     let mut path = path.to_vec();
-    // No chain of re-exports is longer than this.
+    // Follow the re-exports one at a time. Eight steps are enough for the longest chain.
     for _ in 0..8 {
         let depth = (0..=path.len())
             .rev()

@@ -19,7 +19,8 @@ use crate::fixture::{V0_3_0, cached_release};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a transaction may stay pending at the end, while a quorum runs.
+/// How long the observer waits, at the end of a test, for watched transactions to stop being
+/// pending. It waits only while a quorum of validators is running.
 const PENDING_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The read-only commands that are run with the last release's binary.
@@ -30,7 +31,7 @@ const READ_COMMANDS: [&str; 5] = [
     "member ls",
     "reserve show",
 ];
-/// The error codes with which those commands may fail without a violation.
+/// The error codes with which a command in `READ_COMMANDS` may fail without failing the test.
 const UNAVAILABLE_CODES: [&str; 6] = [
     "unreachable",
     "unavailable",
@@ -187,7 +188,8 @@ impl Findings {
         nodes
     }
 
-    /// Verifies each node's last final block and its state, and compares the block with what all nodes have proven.
+    /// Verifies the proofs of each node's last final block and state. Unless forks are allowed, the
+    /// block's hash must also equal any hash that a node has proven for that height before.
     async fn verify_proofs(&mut self) {
         for Node {
             client,

@@ -9,7 +9,8 @@ use wmall_chain_api::KeyFile;
 use crate::Cluster;
 
 impl Cluster {
-    /// Links each party's key into `accounts/`, where tests find the keys of a plain devnet.
+    /// Creates a symlink `accounts/NAME.key` to each `parties/NAME/account.key`, so that tests find
+    /// keys at the same paths in a production-style devnet as in a plain one.
     pub(crate) fn link_party_keys(&self) {
         for party in self
             .devnet_dir()

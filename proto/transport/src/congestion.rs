@@ -45,7 +45,8 @@ struct PathEstimate {
     rates: VecDeque<f64>,
     /// The shortest round trip on the current route.
     round_trip: Duration,
-    /// The rate when it last grew by a factor of `STEADY_STATE_WINDOW_GAIN` during startup.
+    /// The baseline for detecting growth during the connection's startup phase. It is set to the
+    /// delivery rate whenever that rate has grown by a factor of `STEADY_STATE_WINDOW_GAIN`.
     last_growth_rate: f64,
     /// Number of round trips since the delivery rate last grew by a factor of `STEADY_STATE_WINDOW_GAIN`. The startup
     /// phase has ended once this reaches `STARTUP_MAX_ROUNDS_WITHOUT_GROWTH`.
@@ -89,7 +90,8 @@ impl PathEstimate {
     fn record_round(&mut self, round: RoundStats, took: Duration) {
         let rate = round.delivered as f64 / took.max(Duration::from_micros(1)).as_secs_f64();
 
-        // Adding `WINDOW_HEADROOM_BYTES` keeps a round of only a few packets from counting as congested.
+        // In a round trip with only a few packets, one lost packet is a large fraction. Add
+        // `WINDOW_HEADROOM_BYTES` to the total, so that such a loss does not count as congestion.
         self.is_congested = round.lost as f64
             > CONGESTED_LOSS_FRACTION
                 * (round.delivered + round.lost + WINDOW_HEADROOM_BYTES) as f64;
@@ -300,7 +302,9 @@ mod tests {
     }
 
     proptest! {
-        /// The link queues half of its bandwidth-delay product, and changes its rate twice.
+        /// Simulates a lossy link whose rate changes twice, and whose queue holds half of its
+        /// bandwidth-delay product. At each rate, the minimum congestion window must settle between
+        /// 1 and 1.5 times that product.
         #[test]
         fn floor_tracks_link_rate_despite_light_loss(
             products in prop::array::uniform3(1e5..2e7f64),

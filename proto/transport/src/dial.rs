@@ -230,7 +230,8 @@ pub(crate) async fn dial<T>(
         } else {
             REMOTE_DIAL_TIMEOUT
         };
-    // Shorten the head start so that all attempts begin within the first half of the timeout.
+    // With many addresses, shorten the delay between connection attempts, so that all attempts
+    // begin within the first half of the timeout.
     let head_start = NEXT_ADDRESS_DELAY.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
 
     let mut untried = found.into_iter();

@@ -29,8 +29,9 @@ pub struct Peer {
     pub role: Role,
     /// Name of the principal.
     pub node: NodeName,
-    /// Cluster map version at the time of issue, taken from the serial number. Revocations are compared with
-    /// it. 0 if the certificate was issued without access to a cluster map.
+    /// Version of the cluster map when the certificate was issued, taken from the serial number.
+    /// Revoking the principal at a later map version invalidates the certificate. 0 if the
+    /// certificate was issued without access to a cluster map.
     pub map_version: u64,
     /// Time of issue in milliseconds since the Unix epoch, taken from the serial number. `notBefore` is
     /// earlier, to allow for slow clocks.

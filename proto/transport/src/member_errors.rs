@@ -38,7 +38,7 @@ pub(crate) struct MemberErrors {
     /// Whether any attempt may have executed the request. Never reset, because a later error only describes a
     /// later attempt.
     uncertain: bool,
-    /// The last member that forwarded the request.
+    /// The last metadata node that forwarded the request to the leader.
     forwarder: Option<NodeName>,
 }
 

@@ -24,7 +24,8 @@ use crate::target::Target;
 /// Timeout for trying all metadata nodes once. The first node gets most of this time, which is
 /// slightly longer than that node's own timeout for a Raft proposal.
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
-/// One sixteenth of the remaining time is kept for the members not yet tried, in case the current one hangs.
+/// A call's remaining time is divided by this number to get the time that is reserved for the
+/// metadata nodes not yet tried. They can then still be tried if the current node hangs.
 const RESERVED_TIME_DIVISOR: u32 = 16;
 /// Initial pause between rounds. It doubles up to `MAX_RETRY_PAUSE`.
 const INITIAL_RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -91,7 +92,7 @@ pub struct Refused {
 enum RoundError {
     /// An error that every member would return, with the errors collected earlier in the round.
     Verdict(RpcError, MemberErrors),
-    /// Only errors that may be local to each member.
+    /// Each metadata node that was tried failed with an error that may be specific to that node.
     Each(MemberErrors),
 }
 
@@ -166,8 +167,9 @@ impl Members {
         })
     }
 
-    /// Returns the index of the member that a round tries first: the last known leader, or the
-    /// nearest member if the route has expired or the leader is not connected.
+    /// Returns the index of the metadata node to call first. This is normally the last known
+    /// leader. It is the nearest node if the leader is not connected, or if the choice of route is
+    /// due to be reconsidered.
     async fn choose_first_member(
         &self,
         members: &[Target],
@@ -454,7 +456,8 @@ impl Members {
             .await
     }
 
-    /// Tries the members, nearest first, and then the fallback seeds. Stops at a response, or at an
+    /// Sends the request to the known metadata nodes in turn, nearest first, and then to the
+    /// fallback nodes from the configuration. Stops at the first successful response, or at an
     /// error for which `should_try_next` returns false.
     async fn try_members_nearest_first(
         &self,

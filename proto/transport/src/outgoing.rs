@@ -173,8 +173,8 @@ struct PendingResponse {
     prefix: Vec<u8>,
     timeout: Duration,
     deadline: Instant,
-    /// A progress report after this time fails the call, so that a faulty peer cannot keep the call
-    /// open forever.
+    /// The time until which the peer's progress reports can extend the call's deadline. A later
+    /// report fails the call, so that a faulty peer cannot keep the call open forever.
     trusted_until: Instant,
 }
 

@@ -126,7 +126,8 @@ impl Endpoint {
             .unwrap_or_default()
     }
 
-    /// Returns whether all these data nodes are known to accept a gateway's shards, and batches for erasure-coded pools.
+    /// Returns whether all these data nodes are connected with a protocol version that supports two
+    /// features: shards sent directly by a gateway, and batched puts to erasure-coded pools.
     /// Unconnected nodes are dialled in the background. Internal and unstable.
     #[doc(hidden)]
     pub fn all_accept_shards_and_coded_batches<'a>(

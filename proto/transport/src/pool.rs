@@ -30,7 +30,8 @@ const REDIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// Minimum interval between background dials of a node.
 const BACKGROUND_DIAL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A pooled connection, its peer, and the generation of the local certificate that it was made with.
+/// A pooled connection and the identity of its peer. `generation` is how many times the local
+/// certificate had been renewed when the connection was dialled.
 #[derive(Clone)]
 struct PooledConnection {
     connection: Connection,

@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio::time::error::Elapsed;
 
-/// Number of transferred bytes that count as progress, so that a peer cannot keep a call open with
-/// a trickle.
+/// A transfer reports progress only after this many more bytes have moved. A peer therefore cannot
+/// keep a call open by sending a few bytes now and then.
 const BYTES_PER_REPORT: usize = 8 << 10;
 /// Interval at which progress is passed on to a remote caller, or to a future that waits in
 /// `Progress::share`.
@@ -63,7 +63,8 @@ pub fn timeout<F: Future>(
     async move { progress.timeout(limit, work).await }
 }
 
-/// Makes `work` report to the timeouts that enclose this call, in whichever task it runs.
+/// Wraps `work` so that its progress restarts the caller's enclosing timeouts, even if `work` is
+/// spawned as another task.
 pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> {
     SCOPE.scope(current_scope(), work)
 }

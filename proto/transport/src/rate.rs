@@ -15,7 +15,8 @@ pub struct Rate {
     pub burst: u32,
 }
 
-/// A token bucket: the tokens left at time `at`, in thousandths of a call.
+/// The state of a token bucket. `left` is its level at time `at`, in thousandths of a token. A call
+/// costs one token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct TokenBucket {
     left: u64,

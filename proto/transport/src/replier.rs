@@ -43,7 +43,8 @@ impl Replier {
         self.may_forward
     }
 
-    /// Runs `work` before the response, and passes its [progress] on to the caller.
+    /// Runs `work`, and meanwhile sends [progress] reports to the remote caller, so that the call
+    /// does not time out. Use it only before the response header is sent.
     pub fn reporting<F: Future>(&mut self, work: F) -> impl Future<Output = F::Output> {
         let progress = Progress::default();
         let work = progress.track(work);
@@ -58,7 +59,8 @@ impl Replier {
 
                 if self.reports_progress && progress.last_progress_at() > reported {
                     reported = progress.last_progress_at();
-                    // A caller that does not read must not hold up the work.
+                    // Keep polling `work` while the progress report is written, because the write
+                    // blocks if the remote caller stops reading.
                     let mut writing =
                         std::pin::pin!(self.write(Bytes::from_static(&codec::PROGRESS)));
                     tokio::select! {

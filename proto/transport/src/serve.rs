@@ -38,7 +38,8 @@ use crate::room::{Reservation, Room};
 use crate::stream::{RecvStream, SendStream};
 use crate::tuning::{MIN_WINDOW_BYTES, fair_share_window_bytes, initial_window_bytes};
 
-/// Bytes of a request header that are reserved at a time, before they are read.
+/// Memory for a request header is reserved in steps of this many bytes. Each step is reserved
+/// before its bytes are read.
 const HEADER_BYTES_PER_RESERVATION: usize = 256 << 10;
 /// Timeout for a handshake. Limits how long an unauthenticated peer can occupy a handshake slot.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -54,7 +55,8 @@ const REJECT_TIMEOUT: Duration = Duration::from_secs(1);
 const EXPIRED_CERTIFICATE_GRACE: Duration = Duration::from_secs(5);
 /// Interval at which a connection's windows are recomputed from the number of connections.
 const WINDOW_RESIZE_INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum duration of one timer. Longer waits are split.
+/// Longest single sleep while waiting for a peer's certificate to expire. A longer wait is split
+/// into several sleeps.
 const MAX_EXPIRY_TIMER_DURATION: Duration = Duration::from_secs(86_400);
 /// Number of concurrent handshakes with unvalidated addresses. Further peers first get a QUIC Retry, which costs them a
 /// round trip.

@@ -80,11 +80,12 @@ impl FrameSender {
 
 /// The incoming direction of a call.
 pub(crate) struct FrameReceiver {
-    /// An empty part marks the end.
+    /// The incoming bytes, as read from the socket. An empty `Bytes` marks the end of the stream.
     parts: mpsc::Receiver<Bytes>,
     unread: Bytes,
     has_ended: bool,
-    /// Keeps the exchange's `reset` channel open while this receiver exists.
+    /// Keeps the `reset` channel of the `TcpCallDriver` open, which tells the driver that this
+    /// receiver still exists.
     _in_use: mpsc::Sender<()>,
 }
 

@@ -231,7 +231,8 @@ impl TcpPool {
             _ = tokio::time::timeout(IDLE_TIMEOUT, connection.fill_buf()) => {}
         }
 
-        // A call may have arrived at the same moment.
+        // A call may have been handed to this connection just as the wait ended. Close the channel
+        // and check it once more, so that the call is not lost.
         call.close();
         call.try_recv().ok()
     }

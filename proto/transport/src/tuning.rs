@@ -23,7 +23,8 @@ pub(crate) const MIN_WINDOW_BYTES: u64 = 256 << 10;
 /// Total bytes to divide among the windows of all connections. A connection's share is computed when it
 /// opens, and again every few seconds.
 const TOTAL_WINDOW_BUDGET_BYTES: u64 = 512 << 20;
-/// Minimum divisor of `TOTAL_WINDOW_BUDGET_BYTES`, so that the first connection gets no more than `MAX_WINDOW_BYTES`.
+/// When `TOTAL_WINDOW_BUDGET_BYTES` is shared among connections, it is divided by at least this
+/// number. Even a server's only connection therefore gets no more than `MAX_WINDOW_BYTES`.
 const MIN_WINDOW_BUDGET_DIVISOR: u64 = 8;
 /// Maximum bytes in flight for one call.
 const STREAM_WINDOW: u64 = 16 << 20;

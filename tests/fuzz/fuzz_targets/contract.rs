@@ -1,4 +1,4 @@
-//! See `contract` in `tests/fuzz/src/lib.rs`.
+//! Fuzzes the loading and execution of contracts. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::contract(bytes));

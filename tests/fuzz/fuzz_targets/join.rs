@@ -1,4 +1,4 @@
-//! See `join` in `tests/fuzz/src/lib.rs`.
+//! Fuzzes the parsing of join requests and tokens. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::join(bytes));

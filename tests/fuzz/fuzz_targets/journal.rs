@@ -1,4 +1,4 @@
-//! See `journal` in `tests/fuzz/src/lib.rs`.
+//! Fuzzes the recovery of a corrupt journal. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::journal(bytes));

@@ -1,4 +1,4 @@
-//! See `calls` in `tests/fuzz/src/lib.rs`.
+//! Fuzzes a validator's RPC interface. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::rpc_calls(bytes));

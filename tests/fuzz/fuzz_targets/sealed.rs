@@ -1,4 +1,4 @@
-//! See `sealed` in `tests/fuzz/src/lib.rs`.
+//! Fuzzes the parsing of encrypted content and keys. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::sealed(bytes));

@@ -131,7 +131,7 @@ pub fn frames_and_responses(bytes: &[u8]) {
 
 /// Prefixes arbitrary bytes with each request tag in turn, so that every request decoder sees them.
 pub fn every_request(bytes: &[u8]) {
-    // The last three tags wrap another request.
+    // Also try tags 128 to 130, which belong to requests that wrap another request.
     for number in CallKind::EVERY
         .iter()
         .map(|kind| *kind as u32)

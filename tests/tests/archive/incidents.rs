@@ -73,10 +73,12 @@ impl ArchivedChain {
         }
     }
 
-    /// Runs the remedy that a rolled-back validator prints when it exits.
+    /// Runs `validator init --rejoin` for each rolled-back validator that exited with that advice,
+    /// and restarts the validator.
     ///
-    /// The validator rejoins automatically only if it signed the archive's certificate. Otherwise a
-    /// peer may show it one of its lost votes, which looks the same as a vote of a second process.
+    /// A rolled-back validator rejoins automatically only if it signed the checkpoint certificate
+    /// in the archive. Otherwise a peer may send it a vote that it cast before the rollback. It
+    /// then exits, because that vote could equally come from a second process with the same key.
     fn rejoin_stale_validators(&self) {
         for validator in self
             .rolled_back
@@ -358,7 +360,8 @@ fn pruned_segments_return_after_metadata_restore() {
             .contains("allow-deletion")
     );
 
-    // The missing snapshot may raise the finding before the segment scan has finished.
+    // The health finding may appear for the missing snapshot alone, before the validators have
+    // noticed the missing segments. Wait for that too.
     wait_until(
         "no validator counts the lost segments as archived",
         LONG,
@@ -457,15 +460,17 @@ fn rolled_back_validators_resume_from_archive() {
     net.resume();
     net.grow_past(net.last_final_height());
 
-    // Rolling one validator back to before the resume does not disturb the others.
+    // Restore one validator from a backup taken before the chain was resumed. The other validators
+    // must keep working.
     net.roll_back(&VALIDATORS[..1]);
     net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
     net.grow_past(net.last_final_height());
     net.assert_final_blocks_are_readable();
 }
 
-/// Stops a validator that signed the change to the current view, but no certificate in the archive.
-/// Returns `None`, with all validators running, if a timeout has changed the view again.
+/// Forces a view change, and stops a validator that signed it but has signed none of the checkpoint
+/// certificates in the archive. Returns that validator's name. Returns `None`, with all validators
+/// running, if a timeout has changed the view again.
 fn stop_view_change_signer(net: &mut ArchivedChain) -> Option<&'static str> {
     // Replacing the primary needs a signed view change from each of the others.
     let (replaced, _) = primary(&net.cluster);
@@ -476,7 +481,8 @@ fn stop_view_change_signer(net: &mut ArchivedChain) -> Option<&'static str> {
     net.wait_all(|v| v["state"] == "active" && v["view"].as_u64() >= Some(view));
     net.wait_archived();
 
-    // One signer misses the next checkpoint, whose certificate replaces the earlier certificates.
+    // Stop one validator that signed the view change, so that it does not sign the next checkpoint.
+    // That checkpoint's certificate replaces the earlier ones in the archive.
     let signer = VALIDATORS
         .into_iter()
         .find(|name| **name != replaced && **name != current)?;

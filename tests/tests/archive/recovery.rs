@@ -4,7 +4,8 @@
 
 use super::*;
 
-/// More epochs than consensus keeps validator sets for.
+/// Number of epochs that the chain goes through. It exceeds the number of past validator sets that
+/// consensus remembers.
 const EPOCHS: u64 = 12;
 /// The validator that is wiped and recovers alone.
 const WIPED: &str = "validator-4";
@@ -129,7 +130,8 @@ fn validator_recovers_from_store_despite_crashes() {
     });
     (1..=4).for_each(|n| cluster.devnet("kill", &format!("validator-{n}"), &[]));
 
-    // Give valid files false names that are tried first. A tail poses as a segment with different boundaries.
+    // Store valid archive files under false names, which the recovering validator tries first. For
+    // example, a tail segment is named as a segment with a different range of blocks.
     let snapshot = newest(&short, Kind::Snapshot).unwrap();
     let segments = files(&cluster, &long, Kind::Segment);
     let last = *segments.last().unwrap();
@@ -169,8 +171,8 @@ fn validator_recovers_from_store_despite_crashes() {
         },
     );
 
-    // A restart completes a snapshot that is already stored locally, so each later step needs a wiped
-    // directory.
+    // Each case starts from a wiped directory. Once a snapshot is stored locally, a restart
+    // finishes installing it, so the crash points after that need separate cases.
     let crash_cases: [(&[&str], u64); 4] = [
         (&["SnapshotFileKept", "SnapshotKept"], base),
         (&["StateBuilt"], base),

@@ -315,11 +315,13 @@ fn reference_pays_once_despite_races_and_timeouts() {
         &[&["--timeout", "120s"][..], &pay("7", "order 2")].concat(),
     );
 
-    // This payment follows both attempts.
+    // This payment is ordered after both attempts above, so the balance below includes any effect
+    // that they had.
     payer.sends(cluster, &pay("100", "order 3"));
     assert_eq!(payee.balance(cluster, 0), 5 + 7 + 100);
 
-    // The payee's history marks every transaction that only repeated a reference.
+    // In the payee's history, a transaction that reused an earlier payment's reference has the
+    // field `repeats`. Only the three real payments lack it.
     cluster.wait_json(
         &["chain", "history", &payee.address],
         "three payments are listed",

@@ -58,7 +58,8 @@ fn election_skips_down_and_equivocating_winners() {
     let operator = User::operator(cluster);
     let load = Load::begin(cluster, 2);
 
-    // One election follows another without a gap, so a ballot is never late.
+    // Make an election last as long as a term of office. An election is then always open, so no
+    // ballot can arrive too late.
     let settings = "--set gov.seats=4 --set gov.turnout_bps=1000 \
                     --set gov.election_s=10 --set gov.term_s=10 --set gov.voting_s=25";
     decide(cluster, &words(&format!("parameters {settings}")));

@@ -124,7 +124,7 @@ fn channel_archive_is_sealed_to_its_members() {
     let [long, short] = [0, 1].map(|at| verified["buckets"][at].as_str().unwrap().to_string());
     let (_, early) = channel.record();
 
-    // A new member replaces the fourth.
+    // Replace the channel's fourth member with a new member.
     let dir = cluster.path("newcomer");
     let address = wmall_runtime::ports::Ports::new(cluster_ip(&cluster))
         .take()
@@ -324,7 +324,7 @@ fn point_bridges_to_channel_or_is_refunded() {
     assert_eq!(relayed(), [1, 0]);
     locked("300000");
 
-    // The relay carries the end of an epoch too.
+    // When the channel starts a new epoch, the relay must pass that on to the main chain too.
     side.enact("chain council seats");
     wait_until("the main chain trusts the next epoch", LONG, || {
         relayed() == [0, 0] && cluster.json(&words("bridge ls"))["peers"][0]["epoch"] == 1

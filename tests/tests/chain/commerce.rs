@@ -155,7 +155,8 @@ fn check_exports(scene: &ShopFixture) {
         ["tables", "whole", "all", "of-bob"].map(|name| cluster.path(name));
     let export = |to: &str| format!("data export --shop TEA --dir {to}");
 
-    // A file in place of a table's directory stops the export in the middle of a part.
+    // Make the export fail partway, by putting a regular file where it needs the directory of the
+    // `orders` table.
     let obstacle = cluster.write("tables/orders", b"");
     scene.fails(shop, &export(&tables), "cannot write");
     std::fs::remove_file(obstacle).unwrap();
@@ -269,7 +270,8 @@ fn promoted_order_pays_referrer_and_is_reported() {
         "mall sale MUG=10 --to 2099-01-01+08:00",
         "mall service CLASS",
         "mall coupon set SPRING --discount 10% --to 2099-01-01 --per-buyer 1",
-        // These two commands leave the terms that they omit unchanged.
+        // These two commands update an existing coupon and delivery method. Settings that they do
+        // not mention must keep their values.
         "mall coupon set spring --to 2099-02-02",
         "mall policy delivery Post --default",
     ] {
@@ -458,8 +460,8 @@ fn check_quota(scene: &ShopFixture, arbiter: &User) {
     });
 }
 
-/// Limits the mailbox bucket so that sending fails with room for 3, 2, 1 and 0 of a message's
-/// copies, and checks that health reports the full bucket.
+/// Checks that sending a message fails if the mailbox bucket cannot hold all its copies, and that
+/// `wmall health` reports this. Tries quotas that leave room for 3, 2, 1 and 0 more objects.
 fn check_full_bucket(scene: &ShopFixture) {
     let ShopFixture {
         cluster,
@@ -598,7 +600,8 @@ fn messages_are_readable_only_by_recipients() {
         .for_each(|party| drop(scene.json_as(party, &disclose)));
     assert_eq!(scene.texts(arbiter, "--order 1"), thread);
 
-    // The operator's token reads the order, so it is the service that rejects another buyer's key.
+    // Bob may not delete the data of Alice's order. He uses the operator's token, which can read
+    // the order, so that the request gets as far as the mailbox service's check of his key.
     scene.fails(
         bob,
         &format!("order forget 1 --config {}", cluster.config()),

@@ -46,7 +46,8 @@ fn equity_trades_and_pays_dividends_and_rewards() {
         ),
     );
 
-    // With `=`, the command gets the node operator's configuration, which can sample the store.
+    // Write `--key=PATH` as one argument, so that the test harness does not switch to that key's
+    // own configuration. The command needs the node operator's configuration to sample the store.
     let attest = format!(
         "node attest --key={} --state {}",
         operator.key,

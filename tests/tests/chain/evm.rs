@@ -240,7 +240,8 @@ fn bridge_transfers_once_despite_faults() {
     );
     chains.finalize();
 
-    // The signers see the first burn, and a time past the deadline, while neither is final.
+    // The bridge's signers see the first burn, and a block time past the deadline, in EVM blocks
+    // that are not final yet.
     let burn = |amount| {
         chains.evm(&format!(
             "return {} --amount {amount} --evm-key {key}",
@@ -309,7 +310,7 @@ fn bridge_transfers_once_despite_faults() {
 #[test]
 #[ignore = "test-all: needs anvil and ethers"]
 fn stuck_withdrawal_pays_once_after_queue_restore() {
-    /// The coins for 1 POINT, with 18 decimals.
+    /// The price of 1 POINT in the smallest units of the stablecoin, which has 18 decimals.
     const PRICE: u128 = 140_000 * MILLION * MILLION;
     let chains = &BridgedChains::up();
     let cluster = &chains.cluster;
@@ -441,7 +442,8 @@ fn stuck_withdrawal_pays_once_after_queue_restore() {
         (30 * PRICE, 699_700)
     );
 
-    // A successor chain can lack the withdrawal of a payout. Here the vault's owner makes such a payout.
+    // After a chain is replaced by a successor, the vault may have paid out a withdrawal that the
+    // new chain has no record of. Simulate this by having the vault's owner make such a payout.
     let vault = text(&chains.status()["vaults"][0]["address"]);
     let lost = wmall_evm::payout_id(&alice.id(), 30_000, &format!("{payee} 3"));
     let pay = format!("0x054f03d7{lost}{:0>64}{:064x}", &payee[2..], 30_000);

@@ -374,7 +374,8 @@ async fn every_role_works_in_a_browser() {
         "--production",
     ]);
 
-    // The merchant disputes a statement, whose window must not end meanwhile.
+    // The merchant will dispute a statement. Lengthen the dispute period, so that it does not end
+    // during the test.
     decide(
         cluster,
         &words("parameters --set settlement.dispute_s=3600"),
@@ -384,8 +385,8 @@ async fn every_role_works_in_a_browser() {
         status["epoch"] == 1
     });
 
-    // The longer window also postpones the statements' fees, so the dividends come from a spread,
-    // which is paid immediately.
+    // The longer dispute period also delays the fees on statements, so those cannot fund dividends
+    // here. Fund them with the spread on an exchange trade instead, which is paid immediately.
     let noodle = User::of_devnet(cluster, "merchant-2");
     for command in [
         "exchange mode spread",

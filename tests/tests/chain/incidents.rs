@@ -42,7 +42,8 @@ fn follower_relays_lost_transactions_again() {
         is_active(v) && v["followers"][0].is_string()
     });
 
-    // Without a quorum, a validator builds only a few batches. The rest stays in its memory.
+    // Stop two validators, so that there is no quorum. A validator then packs only a few batches,
+    // and keeps further transactions only in memory.
     VALIDATORS[2..]
         .iter()
         .for_each(|validator| cluster.devnet("stop", validator, &[]));
@@ -217,7 +218,8 @@ fn recovered_merchant_undoes_theft() {
     enact(cluster, &words("member resume TEA"));
     assert_eq!(shop.balance(cluster, 1), before);
 
-    // The member secret was derived from the old key. A receipt still finds the customer's card.
+    // The shop's member secret was derived from its old key. Without that secret, `rotate-secret`
+    // can still find a customer's card through the reference of a sales receipt.
     let numbers = cluster.write("numbers", b"7,receipt\r\n8\r\n");
     let secret = cluster.path("secret");
     let rotate = format!(
@@ -231,14 +233,15 @@ fn recovered_merchant_undoes_theft() {
     );
     assert_eq!(cluster.json(&words(&balance))["balance"], "70");
 
-    // In a later file, the same receipt cannot take the card to another number.
+    // A second run cannot use the same sales receipt to move the card to a different member number.
     cluster.write("numbers", b"8,receipt\n");
     assert_contains(
         &cluster.fails(&words(&rotate)).stderr,
         "\"8\": the card has already moved",
     );
 
-    // The receipt of a card that was opened under the new secret cannot move it either.
+    // A card that was opened under the new member secret cannot be moved by its sales receipt
+    // either.
     sends(
         &shop,
         &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),
@@ -246,8 +249,8 @@ fn recovered_merchant_undoes_theft() {
     cluster.write("numbers", b"8,later\n");
     assert_contains(&cluster.fails(&words(&rotate)).stderr, "an older receipt");
 
-    // A member with open positions cannot leave, and the reserve reports a suspended gateway's
-    // backing as out of reach.
+    // The gateway cannot leave the consortium while it has open positions. Once it is suspended,
+    // `reserve show` reports the backing funds that it holds as "out of reach".
     assert_contains(
         &gateway.fails(cluster, &words("member leave")),
         "wmall chain positions",

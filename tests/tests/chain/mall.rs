@@ -68,7 +68,8 @@ fn open_shop(cluster: &Cluster, shop: &User) {
     }
 }
 
-/// Deletes the first order's address with a store identity that may not purge.
+/// Runs `order forget` for order 1, to delete its delivery address. The command runs as a user who
+/// may write to the bucket `addresses`, but may not purge objects from it.
 fn forget_as_writer(cluster: &Cluster) {
     let read = |path: &Path| {
         std::fs::read_to_string(path)

@@ -242,8 +242,9 @@ fn home(cluster: &Cluster, validator: &str) -> PathBuf {
     cluster.devnet_dir().join("nodes").join(validator)
 }
 
-/// Halts the chain a few blocks above its stable checkpoint, with a vote from `validator` in each of them.
-/// Kills the third validator, so that every quorum needs `validator`, and then freezes `validator`.
+/// Halts the chain a few blocks after its last stable checkpoint, such that `validator` has voted
+/// for each of those blocks. To do so, kills the third validator, so that every quorum needs
+/// `validator`, and then freezes `validator`.
 fn halt_after_votes_of(cluster: &Cluster, validator: &str) {
     cluster.devnet("kill", VALIDATORS[2], &[]);
 
@@ -273,7 +274,8 @@ fn halt_after_votes_of(cluster: &Cluster, validator: &str) {
             is_between_checkpoints,
         );
         cluster.signal(validator, Signal::STOP);
-        // The others drop its connection only long after its last votes have taken effect.
+        // Wait until the frozen validator's connection is dropped. That happens long after its last
+        // votes have taken effect, so the height no longer changes.
         wait_until("it is missed", LONG, || status().connected == 2);
         is_between_checkpoints()
     });
@@ -676,7 +678,8 @@ fn cli_transfers_records_and_queries() {
         cluster.json(&["chain", "account", &other])["holdings"][0]["balance"] == 300
     });
 
-    // The statement lists every balance change. It is complete, since it hashes to the value in the state.
+    // The account's statement lists every change of its balance. None can be missing, because the
+    // hash of the changes matches the hash in the chain's state.
     let statement = cluster.json(&["chain", "statement", &other]);
     let changes = statement["changes"].as_array().unwrap().iter();
     let changes: Vec<_> = changes

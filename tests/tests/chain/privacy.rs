@@ -109,7 +109,7 @@ fn pseudonymous_holder_pays_and_votes_once() {
     let menu = format!("{} menu", shop.address);
     let [gold, iron] = [(&alice, "gold"), (&bob, "iron")].map(|(holder, level)| {
         sends(holder, &format!("apply {from}"));
-        // The test may run across the start of a week.
+        // Certify the holder for this week and the next, in case a new week starts during the test.
         for week in ["", " --next-week"] {
             sends(
                 &issuer,
@@ -151,7 +151,7 @@ fn pseudonymous_holder_pays_and_votes_once() {
     cluster.run(&["chain", "draft", "sign", &draft, "--key", &shop.key]);
     wait_for_receipt(&cluster, &cluster.json(&["chain", "submit", &draft]));
 
-    // From here on, both sessions share a visitor's token.
+    // From here on, both session accounts use the same RPC token, which has the role `visitor`.
     let token = cluster.run(&words(&format!(
         "chain token {} shared --role visitor",
         cluster.path("net/rpc/tokens")

@@ -23,7 +23,7 @@ const SKIPPED: [&str; 7] = ["M", "m", "S", "B", "BANK CHARGES", "AMAZONFEE", "CR
 const SERVICE: &str = "POST@1";
 const CONCURRENT: usize = 48;
 
-/// An invoice, with the units that later cancellations return.
+/// One invoice of the Online Retail data, with the items that the buyer returned later.
 #[derive(Default)]
 struct Sale {
     invoice: String,
@@ -56,7 +56,8 @@ impl Sale {
     }
 }
 
-/// A phase of the replay: whether the shop acts instead of the buyer, and the step for each sale.
+/// One pass over all sales during the replay. The flag is true if the shop sends the transactions,
+/// and false if the buyers do. The function returns the step to apply to a sale's order, if any.
 type Phase<'a> = (bool, &'a dyn Fn(&Sale) -> Option<Step>);
 
 pub(super) fn output_of(command: &mut Command) -> String {
@@ -101,7 +102,8 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
         let value = 10 * (quantity * price).unsigned_abs();
         let is_postage = POSTAGE.contains(&code);
 
-        // A cancellation applies to the buyer's latest sale that can cover it.
+        // A negative quantity is a cancellation. Apply it to the buyer's latest sale that still has
+        // enough postage, value or items to deduct it from. Ignore it if there is no such sale.
         if quantity < 0 {
             let fits = |sale: &Sale| match code {
                 _ if is_postage => sale.postage >= value,
@@ -195,7 +197,8 @@ impl Sender {
                 until_ms,
                 body,
             );
-            // The command line never picks the last lane, so its nonces start at 0.
+            // Use the last nonce lane. The CLI commands of this test never pick that lane, so its
+            // nonces still start at 0.
             key.sign(Unsigned {
                 lane: 15,
                 ..unsigned
@@ -286,7 +289,8 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
         )
     };
 
-    // Each amount of postage is a delivery method, and a shop has only a few at a time.
+    // Each distinct postage amount needs its own delivery method. A shop can have at most
+    // `MAX_METHODS` at a time, so process the sales in groups.
     let mut numbers = Vec::new();
     for groups in Vec::from_iter(sales.chunk_by(|one, other| one.postage == other.postage))
         .chunks(MAX_METHODS)

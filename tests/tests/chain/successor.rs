@@ -154,7 +154,8 @@ fn statements_timers_and_exports_survive_a_successor() {
         &format!("\"units\":{inherited}"),
     );
 
-    // One validator cannot vouch for the opening balances, so they follow in a later run.
+    // An export does not trust a single validator for the successor chain's opening balances. With
+    // only one validator configured, it leaves them to a later export.
     let config = cluster.signer_config(&["--key", &shop.key]);
     let complete = std::fs::read_to_string(&config).unwrap();
     let mut single: toml::Table = complete.parse().unwrap();
@@ -182,7 +183,8 @@ fn statements_timers_and_exports_survive_a_successor() {
     assert_eq!(added["gaps"][0]["kind"], "undone", "{added}");
     assert!(added["gaps"][0]["last_height"].as_u64() >= undone);
 
-    // Opening balances and movements add up, also for an account that has never sent anything.
+    // Each account's exported opening balance must equal its current balance minus what it has
+    // received since. That includes an account that has never sent a transaction.
     for user in [shop, alice, &idle] {
         let of_user = |row: &Value| {
             user.address
@@ -202,7 +204,9 @@ fn statements_timers_and_exports_survive_a_successor() {
         assert_eq!(opening["account"].is_null(), user.address == idle.address);
     }
 
-    // A predecessor's receipt finds its card whatever its height, but a receipt under the new secret does not.
+    // `rotate-secret` finds a customer's card by a sales receipt from the previous chain, whatever
+    // that receipt's block height. It rejects a receipt that was issued under the new member
+    // secret.
     let secret = cluster.path("secret");
     let rotate = |numbers: &[u8]| {
         let file = cluster.write("numbers", numbers);

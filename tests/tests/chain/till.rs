@@ -295,7 +295,8 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     connector.wait_for_health(&[" 200 "]);
 }
 
-/// Accepts one notice, checks its signature, and responds with `status`.
+/// Accepts one HTTP notification from the connector, checks its signature, and responds with the
+/// HTTP status `status`.
 fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
     let mut accepted = None;
     listener.set_nonblocking(true).unwrap();
@@ -385,7 +386,8 @@ fn shop_system_and_ledger_stay_in_sync() {
         );
     }
 
-    // A notice that the killed connector had begun may wait in the listener's backlog.
+    // Discard any connection that the killed connector had opened to send a notification. It may
+    // still be in the listener's backlog.
     while listener.accept().is_ok() {}
     let connector = Connector::start_with(cluster, &till, &words(&options));
     let notice = || {
@@ -399,7 +401,8 @@ fn shop_system_and_ledger_stay_in_sync() {
     };
     assert_eq!(notice(), json!(["redeemed", "10", "1", true]));
 
-    // Webhooks repeat and overtake each other. The first order exceeds the till's daily limit.
+    // Send webhooks with duplicates and out of order. The first order exceeds the till's daily
+    // limit.
     for (id, status, total, refunded) in [
         (1, "processing", 9000, 0),
         (2, "processing", 60, 0),

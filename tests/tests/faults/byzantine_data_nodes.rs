@@ -238,7 +238,8 @@ fn false_capacity_claims_affect_no_other_node() {
         "{findings}"
     );
 
-    // Accepting the request only stages it, so the operator sees the effect first.
+    // `layout accept` only adds the node's requested weight and zone to a draft, so the operator
+    // sees their effect before applying them.
     let staged = cluster.json(&["layout", "accept", "data-3"]);
     let liar_disk = staged["disks"]
         .as_array()

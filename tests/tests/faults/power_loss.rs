@@ -206,7 +206,8 @@ fn acknowledged_puts_survive_power_cuts() {
     }
 
     cluster.run(&["bucket", "create", "b"]);
-    // Every object moves soon after its upload, so the cuts interrupt moves too.
+    // A lifecycle rule moves every object to another pool soon after its upload, so that the power
+    // cuts also interrupt such moves.
     cluster.run(&["pool", "create", "cold", "--scheme", "rs:2+1", "--pgs", "8"]);
     cluster.run(&[
         "bucket",
@@ -499,7 +500,8 @@ fn full_metadata_volume_allows_delete_and_restart() {
     while free() > 48 << 20 {
         filling.write_all(&vec![7; 1 << 20]).unwrap();
     }
-    // Take the rest in one write, so as not to consume the space that the member frees for itself.
+    // Fill the remaining space with a single write. Further writes would also take the space that
+    // the metadata node frees for its own use.
     let _ = filling.write_all(&vec![7; free() as usize + 1]);
     drop(filling);
 

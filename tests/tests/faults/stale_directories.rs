@@ -18,7 +18,8 @@ use wmall_tests::{Cluster, FailedCommand, Files, binary, bytes, wait_until, wmal
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const DATA: [&str; 3] = ["data-1", "data-2", "data-3"];
 const LONG: Duration = Duration::from_secs(60);
-/// Number of log entries that a member keeps below its snapshot.
+/// Number of Raft log entries that a metadata node keeps although its snapshot already includes
+/// them.
 const LOG_TAIL: u64 = 2_000;
 
 /// A node process that the test starts itself. Killed on drop.
@@ -421,7 +422,8 @@ fn member_recovers_from_lost_snapshots_and_database() {
         commit_entries(&cluster, 200);
     }
 
-    // The log is purged no later than the next snapshot is started.
+    // Wait for one more snapshot. By the time it starts, the Raft log has been purged for the
+    // previous snapshot.
     let reached = newest_snapshot(&cluster, member);
     wmall_tests::wait_until("another snapshot", LONG, || {
         commit_entries(&cluster, 200);
@@ -586,7 +588,8 @@ fn rolled_back_disk_is_rescanned_and_repaired() {
     disk.files.extend(cluster.put_files(6..7, 300_000, &[]));
     assert!(start_count(&disk.directory) > starts && count_disk_copied_events(&cluster) == 1);
 
-    // Open the copy once while cut off from the cluster, so that its start counter alone does not expose it.
+    // Start the node once on the rolled-back disk while it cannot reach the cluster. That raises
+    // the disk's start counter, so the cluster cannot detect the rollback from the counter alone.
     disk.roll_back_and_verify(7..9, |disk| {
         let starts = start_count(&disk.directory);
         let isolated_config = config_without_metadata(&cluster, "data-1");

@@ -394,8 +394,9 @@ fn check_future_certificate_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
     clocks.set(&leader, "+20m");
     wait_for_skew_report(cluster, &leader, '+');
 
-    // Over two thirds of the validity period have passed, which triggers renewal. The rest exceeds the
-    // leader's skew.
+    // Issue a certificate that is over two thirds through its validity period, so that using it
+    // triggers renewal. Enough validity remains that the leader, whose clock is ahead, still
+    // accepts it.
     let net = cluster.devnet_dir().display().to_string();
     let identity = cluster.path("carol/identity");
     let issue = [

@@ -134,7 +134,8 @@ fn slow_clients_neither_block_others_nor_leak_memory() {
         .for_each(|stream| drop(Reply::read(stream).is(200)));
 
     let stalled_sender = s3.begin("PUT /blocks/slow", &[], 1000);
-    // With a full read-ahead buffer each, seven stalled readers would use up the budget.
+    // Start downloads that are never read. If the gateway filled a whole read-ahead buffer for
+    // each, seven of them would use up its memory budget.
     let stalled_readers: Vec<_> = (0..12)
         .map(|_| s3.begin("GET /blocks/large", &[], 0))
         .collect();

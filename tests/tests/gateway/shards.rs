@@ -38,7 +38,8 @@ fn shards_go_directly_and_survive_a_dead_node() {
         (1..=4).all(|n| tcp(n) > 0)
     });
 
-    // Two nodes each receive half of a chunk's content. A primary would receive all of it.
+    // When the gateway sends shards directly, two data nodes each receive half of the chunk's
+    // content. If it went through a primary data node, that node would receive the whole chunk.
     let written = "wmall_client_bytes_total{direction=\"written\"}";
     let received = || [1, 2, 3, 4].map(|n| cluster.metric(&format!("data-{n}"), written));
     wait_until("the gateway sends shards", LONG, || {
@@ -124,7 +125,8 @@ impl FaultyGateway {
         }
     }
 
-    /// Commits a file of one chunk, with garbage in the slot `wrong` and no shard in slot 1.
+    /// Commits a one-chunk file whose shards are faulty: the shard at index `wrong` is garbage, and
+    /// the shard at index 1 is never sent.
     async fn commit_with_wrong_shard(&self, content: &[u8], wrong: usize) -> Source {
         let mut shards = Stripe::new(SCHEME.parse().unwrap())
             .unwrap()

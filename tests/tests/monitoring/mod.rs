@@ -283,7 +283,8 @@ fn alert_rules_are_tested_and_documented() {
             .trim_matches(['\'', '"'])
             .strip_prefix("docs/runbook.md#")
             .unwrap();
-        // A template links to the section of the finding's code.
+        // An anchor that starts with `{{` is a template, which is filled in with the health
+        // finding's code. It cannot be checked here.
         assert!(
             anchor.starts_with("{{") || anchors.iter().any(|known| known == anchor),
             "{link} leads to no section"

@@ -207,7 +207,8 @@ fn assert_close(what: &str, predicted: f64, actual: f64) {
     );
 }
 
-/// Returns the ratio of needed to total bytes, excluding the space that awaits compaction.
+/// Returns the fraction of the total capacity that would be needed once compaction has reclaimed
+/// the space of deleted data.
 fn compacted_ratio(report: &Value) -> f64 {
     let [needed, dead, total] =
         ["needed_bytes", "dead_bytes", "total_bytes"].map(|key| report[key].as_f64().unwrap());
@@ -215,7 +216,8 @@ fn compacted_ratio(report: &Value) -> f64 {
 }
 
 fn wait_at_rest(cluster: &Cluster) {
-    // The planner can be idle for a round between repair and rebalancing.
+    // The status alone is not enough, because the planner can be idle for one round after repairs
+    // end and before rebalancing starts. Check the layout too.
     wait_until("nothing moves any more", LONG, || {
         let layout = cluster.json(&words("layout show"));
         let shown = cluster.json(&["status"]);
@@ -289,8 +291,9 @@ fn capacity_plans_match_actual_results() {
         );
     };
 
-    // The changes never return a slot to a disk that still has its pieces, because such a move
-    // would copy nothing. Each range lists the nodes that receive data.
+    // None of the changes below moves a slot back to a disk that still has the slot's pieces,
+    // because such a move would copy nothing. The range passed to `check_plan` gives the numbers of
+    // the data nodes that receive data.
     check_plan("--remove data-6", 1..6, &|| {
         drop(cluster.run(&words("node drain data-6 --yes")))
     });

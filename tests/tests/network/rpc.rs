@@ -369,8 +369,9 @@ async fn forged_shards_are_rejected() {
     fixture.cluster.down().await;
 }
 
-/// A listing of missing pieces from before a metadata restore must not close current repair tickets, whatever
-/// its log index.
+/// A data node may still be working from a list of missing pieces that it fetched before the
+/// metadata was restored. That list must not close any current repair ticket, whatever Raft log
+/// index it carries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn listing_from_another_epoch_closes_no_tickets() {

@@ -412,7 +412,8 @@ async fn chunks_are_checked(raw: &RawClient) {
         [&[None][..], &[Some(ErrorCode::NotFound); 3], &[None]].concat()
     );
 
-    // A claim yields a receipt only for a piece that is stored.
+    // `ClaimPiece` asks for a receipt without sending the bytes. It succeeds only if the data node
+    // already stores the piece.
     assert!(matches!(
         raw.call(
             DataRequest::ClaimPiece(raw.put_request(&contents[0])),
@@ -478,7 +479,8 @@ async fn cancelled_call_does_not_shorten_next_timeout() {
     };
     let client = Client::connect(&config).await.unwrap();
 
-    // The response can arrive within the first poll if this thread is preempted.
+    // Cancel a call after its first poll. This may take several tries, because the call can finish
+    // within that poll if this thread is preempted.
     assert!((0..100).any(|_| futures_util::FutureExt::now_or_never(client.buckets()).is_none()));
     tokio::time::sleep(Duration::from_millis(config.timeout_ms)).await;
     assert_eq!(client.buckets().await.unwrap(), []);

@@ -391,7 +391,8 @@ fn watch_syncs_changes_and_never_stores_torn_file() {
             stored("large").is_some() && stored("small").is_some()
         });
         std::thread::scope(|scope| {
-            // Rewrites the files in place, a quarter at a time, so that they are mixed most of the time.
+            // Rewrite the files in place, a quarter at a time, so that each file usually holds
+            // parts of two versions.
             scope.spawn(|| {
                 for version in (1..=u8::MAX)
                     .cycle()

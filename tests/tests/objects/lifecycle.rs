@@ -90,8 +90,9 @@ fn move_survives_failover_without_read_errors() {
     assert_eq!(json("job pause 1")["state"], "paused");
     run("bucket lifecycle set old waits --pool cold");
 
-    // The rule `waits` must not overtake the paused job. Once a later rule in another bucket has
-    // moved the same amount of data, `waits` has had time to act.
+    // The lifecycle rule named `waits` must not move objects while the move job is paused. To be
+    // sure that it has had time to act, wait until a newer rule in another bucket has moved the
+    // same amount of data.
     run("bucket create witness --pool 3x");
     cluster.put(
         &cluster.write("in", &bytes(2, large.len())),
@@ -123,7 +124,8 @@ fn move_survives_failover_without_read_errors() {
     assert_eq!(json("ls old"), listed);
 
     s3.complete(&upload, &[part.header("etag").into()]).is(200);
-    // The upload was in progress, so its part is still in the old pool.
+    // The multipart upload was unfinished during the earlier move, so its part is still in the old
+    // pool and needs another move.
     assert_eq!(json("bucket move old --pool cold --wait")["slots"], 1);
 
     wait_until_only_shards_are_left(&cluster);

@@ -429,7 +429,8 @@ fn chain_is_restored_from_mirror_and_keys() {
         ))
         .is(204);
 
-    // The restored chain lacks the last payments, and uses their heights again.
+    // The restored chain lacks the blocks with the last payments, and creates different blocks at
+    // those heights. Tell the observer to accept that fork.
     lost.observe(|observer| observer.allow_forks(true));
     lost.nodes()
         .iter()

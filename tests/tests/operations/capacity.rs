@@ -101,7 +101,8 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
         files.push(format!("ledger/c-{}", files.len() + 1));
         let (ratio, level) = wait_for_reported_usage(&cluster, (files.len() * FILE_BYTES) as u64);
         let by_hand = (files.len() * FILE_BYTES * 3) as f64 / (3.0 * 224.0 * f64::from(1 << 20));
-        // The excess is the unused end of each full segment, where no piece fitted.
+        // The reported ratio may exceed the one computed here, because it includes the unused end
+        // of each full segment, where no further piece fitted.
         assert!(
             (by_hand - 0.01..by_hand + 0.12).contains(&ratio),
             "{ratio} said, {by_hand} counted"
@@ -160,8 +161,9 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
             if files.len() + more >= FILES_WHEN_FULL {
                 break;
             }
-            // Nodes learn a level at different times, so one can accept the chunk of an upload that another
-            // rejects. Those pieces count only until they expire.
+            // Data nodes learn the capacity level at different times, so one node can store a piece
+            // of an upload that another node rejects. Such uncommitted pieces count as used space
+            // until they expire.
             wait_until("staged pieces expire", LONG, || {
                 ratio_and_level(&cluster).0 < 0.95
             });

@@ -13,8 +13,11 @@ use crate::chain::sdk::InstalledSdks;
 const OPTIONS: &str =
     "--metadata 1 --data 3 --pgs 16 --validators 4 --segment-blocks 20 --merchants 2 --equity";
 
-/// Releases 0.2.0 and 0.3.0 send the same query for a merchant's staff, and 0.2.0 cannot decode the right `rates`. The
-/// real client of 0.3.0 therefore lists only the other staff: see "Where 0.2.0 and 0.3.0 conflict" in docs/compatibility.md.
+/// A script line which checks that a merchant's staff list shows the permission `rates`.
+///
+/// Releases 0.2.0 and 0.3.0 send the same query for that list, but 0.2.0 cannot decode `rates`. The
+/// real 0.3.0 client therefore sees only the staff with other permissions. See "Where 0.2.0 and
+/// 0.3.0 conflict" in docs/compatibility.md.
 const LISTS_RATES_STAFF: &str = "says rates member staff ls TEA";
 const LISTS_OTHER_STAFF: &str = "wmall member staff ls TEA";
 

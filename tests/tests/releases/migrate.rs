@@ -135,7 +135,8 @@ fn migration_rejects_wrong_bytes_and_resumes() {
         );
     }
 
-    // The new cluster has diverged: the undeleted object is still removed in the old one.
+    // Migrating again fails, because the clusters now differ: an object was undeleted in the new
+    // cluster, but is still removed in the old one.
     cluster.fails(&migrate).expect(1, "migration_incomplete");
 }
 

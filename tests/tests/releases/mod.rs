@@ -54,7 +54,7 @@ use crate::chain::points::words;
 
 const LONG: Duration = Duration::from_secs(120);
 
-/// Returns the path of a file in the release fixture's `saved_path` directory.
+/// Returns the path of a file in the release fixture's `saved` directory.
 fn saved_path(cluster: &Cluster, name: &str) -> String {
     cluster.path(&format!("saved/{name}"))
 }

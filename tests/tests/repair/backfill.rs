@@ -92,7 +92,8 @@ fn dead_nodes_are_replaced_one_after_another() {
 
     // One dead node returns. It receives its share of the slots, and its old pieces no longer count.
     cluster.devnet("start", "data-2", &[]);
-    // Its share among five nodes is 154 slots, and balancing stops within about 5% of that.
+    // With five nodes, an even share for data-2 is 154 slots. Rebalancing stops once a node is
+    // within about 5% of its share.
     cluster.wait_status("it is used again", LONG, |s| {
         slots(s, "data-2") >= 145 && all_stable(s)
     });

@@ -79,7 +79,8 @@ fn endangered_chunks_are_rebuilt_first() {
     ];
     let cluster = Cluster::up_with(&options);
     cluster.limit_moves("metadata-1", 2);
-    // Give endangered chunks no head start: an unresponsive node is marked down as soon as it is suspect.
+    // Make a node become suspect only when it is also marked down. Otherwise the repair of
+    // endangered chunks would start before the other repairs, whatever their priorities.
     cluster.reconfigure("metadata-1", |config| {
         config.insert("suspect_after".into(), "4s".into());
     });
@@ -119,8 +120,9 @@ fn endangered_chunks_are_rebuilt_first() {
         !first.0.is_empty()
     });
 
-    // The last poll that shows any danger reveals how much other work was done before the danger ended. If no
-    // poll caught the repair in progress, use the first one that shows no danger.
+    // Keep the last poll in which some placement group was still in danger. It shows how many less
+    // urgent groups were repaired before the endangered ones. If no poll caught the repair in
+    // progress, use the first poll with no group in danger.
     let mut last_with_danger = first.clone();
     let mut latest = first.clone();
     wait_until("nothing is in danger any more", LONG, || {

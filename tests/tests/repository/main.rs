@@ -51,7 +51,9 @@ fn crates_with_examples_run_doctests() {
     }
 }
 
-/// nextest selects tiers by name, and cannot see the reason of an `ignore` attribute.
+/// Checks that each ignored test's name agrees with the tier in its `ignore` reason, such as the
+/// prefix `soak_` for the tier `soak`. nextest cannot see the reason, so it selects a tier's tests
+/// by name.
 #[test]
 fn names_of_ignored_tests_match_their_tiers() {
     for file in tracked_files().iter().filter(|file| file.ends_with(".rs")) {

@@ -100,7 +100,8 @@ fn sealed_seeds() -> Vec<Vec<u8>> {
     ]
 }
 
-/// Returns actions with real proofs, which are bound to another transaction.
+/// Returns fuzzer seed inputs: actions with real zero-knowledge proofs. The proofs were made for a
+/// different transaction than the fuzz target uses, so they must not verify.
 fn zero_knowledge_seeds() -> Vec<Vec<u8>> {
     use wmall_chain_runtime::{credentials, shielded};
     use wmall_proofs::{amount, credential};

@@ -54,7 +54,8 @@ impl Caller {
             .map_err(|error| error.code)
     }
 
-    /// Requests a read grant, and returns the pass for its first chunk.
+    /// Requests a read grant from the metadata leader. Returns the `Pass` that authorises reading
+    /// the grant's first chunk from a data node.
     async fn request_pass(&self, query: Query) -> Result<Pass, ErrorCode> {
         let response = self
             .call_leader(MetadataRequest::Read {
@@ -281,7 +282,7 @@ async fn data_nodes_require_the_callers_current_grant() {
         TIMEOUT,
         |state| state["grants"] == "on",
     );
-    // Each data node learns the setting with its next poll.
+    // A data node learns that read grants are enforced only when it next polls the metadata nodes.
     wait_until("the data nodes enforce grants", TIMEOUT, || {
         (1..=3).all(|n| {
             cluster
@@ -365,8 +366,9 @@ async fn data_nodes_require_the_callers_current_grant() {
     );
     knowing_chunk_ids_gives_no_access(&mallory, &alice, &file, &content).await;
 
-    // This file needs three grants. A change to another user's scopes invalidates the grants during
-    // a download, which must still complete.
+    // This file has so many chunks that downloading it takes three read grants. Changing another
+    // user's scopes during the download invalidates those grants, but the download must still
+    // complete.
     let long = bytes(2, 300 << 16);
     let source = Source::File(alice.put("ours", "long", &long, 1 << 16).await.0.id());
     assert!(

@@ -107,7 +107,9 @@ fn load_falls_back_to_previous_certificate() {
             .issued_ms
     };
 
-    // In order: newest not valid yet, both valid, previous expired, both expired, neither valid yet.
+    // Load the identity at five times: before the newest certificate is valid, while both
+    // certificates are valid, after the previous one has expired, after both have expired, and
+    // before either is valid.
     assert_eq!(issued(now - 2 * HOUR), ms(now - 20 * DAY));
     assert_eq!(issued(now), ms(now));
     assert_eq!(issued(now + 11 * DAY), ms(now));

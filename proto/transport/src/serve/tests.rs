@@ -88,7 +88,8 @@ async fn declared_header_length_reserves_no_memory() {
         held.push((send, receive));
     }
 
-    // Headers larger than `HEADER_STEP` are still accepted, even from the misbehaving client.
+    // Headers larger than `HEADER_BYTES_PER_RESERVATION` are still accepted, even from the
+    // misbehaving client.
     let large = MetadataRequest::Renew {
         csr: vec![7; 2 << 20],
     }

@@ -178,7 +178,8 @@ fn every_feature_survives_each_recovery() {
     site.wait_stable();
     site.assert_records_and_chains();
 
-    // A backup is restored alone, and then with the newer files.
+    // Restore the metadata twice: first from the backup alone, and then including the files that
+    // were stored after the backup.
     site.net.restore_metadata();
     site.wait_stable();
     assert!(is_revoked(&site));

@@ -12,7 +12,8 @@ use crate::{Call, Incoming, Target, collect};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const LENGTH: usize = 700_001;
-/// What the server does, sent as the request's offset.
+/// This constant and the next two select how the test server responds. The client sends one of them
+/// in the request's `offset` field.
 const ECHO: u32 = 0;
 const REJECT: u32 = 1;
 const FAIL_IN_BODY: u32 = 2;
