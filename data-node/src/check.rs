@@ -39,7 +39,8 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
             (Err(FormatError::NotFormatted(_)), Some(before)) => {
                 return Err(FormatError::absent(disk, before).into());
             }
-            // A node that has run before and now finds none of its disks has a wrong path, not a new disk.
+            // If the node has had disks before and now finds none of them, treat that as a wrong
+            // path, and not as new disks that need formatting.
             (Err(error @ FormatError::NotFormatted(_)), None) if has_lost_all => {
                 return Err(error.into());
             }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 /// How long clients count as active after a request.
 pub(crate) const CLIENT_ACTIVE_WINDOW: Duration = Duration::from_millis(200);
-/// While clients are active, a scrub or backfill fetch is slowed by this factor: after working for
-/// some time, it pauses for `SHARE - 1` times as long.
+/// While clients are active, scrubbing and backfill run this many times slower. With a factor of 4,
+/// each step of work is followed by a pause three times as long as the step.
 const THROTTLE_SLOWDOWN_FACTOR: u32 = 4;
 /// Read size for fetching from a nearby peer while clients are active. It costs well under a millisecond of
 /// CPU on each side.

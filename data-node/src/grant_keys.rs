@@ -15,7 +15,8 @@ use wmall_runtime::folder::write_durably;
 use wmall_transport::Members;
 
 const ENFORCEMENT_MARKER_FILE: &str = "grants-enforced";
-/// Interval between requests for the key. It bounds how long a removed permission still works.
+/// How often the node fetches the key that verifies read grants. This limits how long a user can
+/// still read after losing the permission.
 const KEY_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between requests for the key, since any caller can trigger a request.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);

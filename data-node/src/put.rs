@@ -28,7 +28,7 @@ use crate::relay::Relays;
 use crate::room::{POLL_INTERVAL, PutBudget, PutReservation, RESERVATION_STEP};
 use crate::topology_cache::{TopologyCache, TopologyView};
 
-/// How long receiving a chunk may make no progress.
+/// A put fails if no further bytes of its chunk arrive for this long.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Handler of put requests.

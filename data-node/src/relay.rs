@@ -24,7 +24,8 @@ use wmall_transport::{Endpoint, Target};
 use crate::room::PutReservation;
 use crate::topology_cache::TopologyView;
 
-/// How long a relay may make no progress. Shorter than the client's timeout.
+/// Forwarding a piece to another node fails once it has made no progress for this long. This is
+/// shorter than the client's timeout.
 pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn local_write_timeout_error() -> RpcError {
@@ -34,7 +35,7 @@ pub(crate) fn local_write_timeout_error() -> RpcError {
     )
 }
 
-/// The relays of one put.
+/// The tasks that forward one put's data to the other disks of its replica set.
 pub(crate) struct Relays {
     endpoint: Endpoint,
     /// The put's memory reservation, which every relay holds until it finishes.

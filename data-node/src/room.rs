@@ -49,13 +49,15 @@ pub(crate) const RESERVATION_STEP: usize = 256 << 10;
 /// How long a new put waits when its principal has reached the limit on announced bytes. The put
 /// does not time out while relays make progress, since they will free memory.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit on the total wait for announced bytes, even while relays make progress.
+/// The longest that a new put waits to be admitted when its sender already has too many bytes in
+/// flight. Unlike `ADMISSION_TIMEOUT`, this limit applies even while relays make progress.
 const MAX_ADMISSION_WAIT: Duration = Duration::from_secs(600);
 /// Minimum rate, in bytes per second, that a sender must sustain while other principals wait.
 const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
 /// Grace period at the start of a put, during which its rate is not checked.
 const PACE_GRACE_PERIOD: Duration = Duration::from_secs(1);
-/// Interval between checks of whether a put has become the oldest or is too slow.
+/// How often a put checks whether its sender is too slow, or whether it has become the oldest put
+/// that needs memory. The oldest put may exceed the budget.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns whether a sender is too slow and must be rejected.

@@ -55,7 +55,8 @@ const PIECE_CHECK_LIMITS: Bounds = Bounds {
 };
 /// How long a read or check waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Rate limit for reporting to the metadata nodes the intact shards whose digest a caller disputes.
+/// Limits how often this node reports a disputed shard to the metadata nodes. A shard is disputed
+/// if it is intact, but a caller expected a different digest.
 const DISPUTED_SHARD_REPORT_RATE: Rate = Rate {
     a_second: 5,
     burst: 100,

@@ -19,7 +19,7 @@ use wmall_transport::{Target, collect};
 use crate::backfill::Backfiller;
 use crate::disk::{DiskStore, PieceHeader};
 
-/// How long a read may make no progress.
+/// A read from another node fails once it has made no progress for this long.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The upload id written into backfilled pieces, which belong to no upload. An upload id normally
 /// keeps a piece from being deleted before its commit; backfill needs no such protection, because

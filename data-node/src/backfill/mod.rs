@@ -232,8 +232,9 @@ impl Backfiller {
             filled.groups = groups;
 
             if !pieces.is_empty() {
-                // Catch up first: a deletion still pending in the feed would remove a piece after its receipt
-                // is signed.
+                // Wait until the disk has applied the commit feed up to this listing. Otherwise an
+                // older deletion in the feed could remove a piece after it has been fetched and its
+                // receipt signed.
                 if !self.wait_caught_up(disk, as_of.1).await {
                     return Err(RpcError::new(
                         ErrorCode::Timeout,

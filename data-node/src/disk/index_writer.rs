@@ -42,8 +42,9 @@ pub(super) struct PieceMove {
 
 /// An operation queued for the index writer.
 pub(super) enum IndexOp {
-    /// Indexes pieces that are durable in the journal. No receipt is issued for a piece whose slot has moved
-    /// meanwhile.
+    /// Indexes pieces that are durable in the journal. A shard gets no receipt if the disk has
+    /// meanwhile stored a shard of the same chunk for another slot, under a newer replica set
+    /// version.
     Pieces(Vec<(PendingReceipt, Position)>),
     /// Indexes a durable stamp, which retains an existing piece for another upload. No receipt is issued if
     /// the piece is gone.
@@ -62,7 +63,8 @@ pub(super) enum IndexOp {
     Rotten(PoolChunk, Position),
     /// Starts moving these pieces for compaction. The reply says which are still at the given positions.
     BeginMoves(Vec<(PoolChunk, Position)>, mpsc::Sender<Vec<bool>>),
-    /// Ends the moves, whether or not the pieces were copied.
+    /// Reports that compaction has stopped moving these pieces, whether or not it managed to copy
+    /// them.
     EndMoves(Vec<PieceMove>, mpsc::Sender<()>),
     /// Applies all earlier operations and flushes the index. Sent before a segment is deleted.
     Barrier(mpsc::Sender<bool>),
@@ -384,8 +386,8 @@ impl IndexWriter {
             }
         }
 
-        // Use the current batch, so that the release is atomic with the feed position and never applied
-        // twice.
+        // Release the pieces in the same index batch that stores the commit feed position. Both are
+        // then written atomically, so a restart cannot apply this feed item twice.
         keys.iter().try_for_each(|key| self.release_piece(key))
     }
 

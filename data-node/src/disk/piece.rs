@@ -8,7 +8,8 @@ use wmall_proto::{ChunkId, PoolId, UploadId};
 
 /// Record of a newly received piece. The payload is the piece's data.
 pub(crate) const KIND_PIECE: u8 = 1;
-/// Stamp record: retains a piece that is already stored for another upload. It has no payload.
+/// The record kind of a stamp. A stamp is written when another upload puts a piece that is already
+/// stored, and keeps the piece until that upload can no longer commit. It has no payload.
 pub(crate) const KIND_STAMP: u8 = 2;
 /// Tombstone record: deletes a piece and all its records up to a journal position.
 pub(crate) const KIND_TOMBSTONE: u8 = 3;

@@ -12,7 +12,7 @@ use super::stats::DiskStats;
 /// Number of replayed records per index batch.
 const RECORDS_PER_REPLAY_BATCH: usize = 512;
 
-/// Returns whether the damage includes the record at `at`.
+/// Returns whether the record at journal position `at` lies in the damaged part of the journal.
 fn affects(damage: &Damage<'_>, at: Position) -> bool {
     match *damage {
         Damage::Payload(ref found) => found.position == at,

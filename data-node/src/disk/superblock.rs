@@ -247,7 +247,8 @@ mod tests {
         }
         Superblock::format(mount_point.path()).unwrap();
 
-        // A directory with the temporary file's name counts as foreign content.
+        // A subdirectory prevents formatting, even if it has the name of the temporary superblock
+        // file.
         let foreign = tempfile::tempdir().unwrap();
         fs::create_dir(foreign.path().join(TEMPORARY_FILE)).unwrap();
         assert!(matches!(

@@ -29,8 +29,8 @@ use crate::metrics::ScrubMetrics;
 const PIECES_PER_PAGE: usize = 256;
 /// Maximum pause between two pieces, and before retrying after an error.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// Minimum age of an overdue pass. A pass is overdue once it has taken both this long and twice its target
-/// duration.
+/// A scrub pass counts as overdue only when it has run for at least this long, and also for twice
+/// its target duration.
 const MIN_OVERDUE_AGE: Duration = Duration::from_secs(86_400);
 /// Minimum duration of a pass, so that scrubbing an empty disk does not busy-loop.
 const MIN_PASS_DURATION: Duration = Duration::from_secs(1);

@@ -29,9 +29,10 @@ use crate::topology_cache::TopologyView;
 
 /// Identifies a piece of the batch: the index of its chunk, and its slot.
 type PieceId = (usize, u8);
-/// The results of one local write or one relay.
+/// A receipt or an error for each piece that was written to one local disk, or relayed to one other
+/// node.
 type PieceResults = Vec<(PieceId, Result<SignedReceipt, RpcError>)>;
-/// The pieces for one disk or node.
+/// The pieces of a batch that go to the same local disk or the same remote node.
 type Pieces<T> = Vec<(PieceId, T)>;
 
 /// The pieces of a batch, grouped by where they are stored.
@@ -257,7 +258,8 @@ async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> PieceResu
     ids.into_iter().zip(appended).chain(stamped).collect()
 }
 
-/// Sends one node its pieces, as a batch without further relays.
+/// Forwards to another data node the pieces that it must store. They are sent as one batch, which
+/// that node does not relay further.
 async fn relay(
     endpoint: &Endpoint,
     target: &Target,

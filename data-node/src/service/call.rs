@@ -8,11 +8,12 @@ use wmall_proto::rpc::{DataRequest, MetadataRequest, Request};
 pub(super) struct AccessProofs {
     /// One read grant for each chunk of the request, in order.
     pub(super) passes: Vec<Pass>,
-    /// For a claim, the proof that the caller has the piece.
+    /// Proof that the caller has the piece's bytes. It accompanies `ClaimPiece`, which asks for a
+    /// receipt without uploading them.
     pub(super) possession: Option<[u8; 32]>,
 }
 
-/// A request without its wrapper.
+/// A request that has been separated from the read grants or the proof of possession sent with it.
 pub(super) enum UnwrappedRequest {
     Data(DataRequest, AccessProofs),
     Other(MetadataRequest),

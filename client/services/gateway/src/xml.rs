@@ -6,7 +6,7 @@ use quick_xml::events::Event;
 use s3s::xml::{Deserialize, Deserializer, SerResult, Serialize, Serializer};
 use s3s::{Body, S3Result, dto, s3_error};
 
-/// The last segment in the path of a text node.
+/// The name that stands for text in the paths of XML nodes, as in `/Delete/Object/Key/#text`.
 const TEXT_NODE_NAME: &str = "#text";
 const MAX_PATH_BYTES: usize = 512;
 

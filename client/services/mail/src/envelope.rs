@@ -146,7 +146,8 @@ impl Envelope {
         Some(String::from_utf8_lossy(self.decrypt_salted_text(keys)?.get(SALT_BYTES..)?).into())
     }
 
-    /// Returns the same message for another reader.
+    /// Decrypts the message with one of `keys`, and returns an envelope in which the same text is
+    /// encrypted for `reader`.
     pub(crate) fn resealed(&self, keys: &[ReaderKey], reader: ReaderId) -> Option<Self> {
         self.encrypted_for_readers(&self.decrypt_salted_text(keys)?, &[reader])
     }

@@ -44,8 +44,8 @@ pub struct Letter {
     /// The text, which can contain control characters. Null if it was sealed to a key that the
     /// reader does not have.
     pub text: Option<String>,
-    /// Whether the message's key signs for the sender, or did so when the message was sent. If not,
-    /// the key was replaced, or the message is forged.
+    /// Whether the key that signed the message is authorised to sign for the sender, or was
+    /// authorised when the message was sent. If not, the key was replaced or the message is forged.
     pub is_verified: bool,
 }
 
@@ -112,7 +112,8 @@ impl<'a> Mailbox<'a> {
         self
     }
 
-    /// Returns the action that publishes the key to which others seal their messages.
+    /// Returns the transaction body that publishes the account's public reader key on the chain.
+    /// Other accounts use that key to encrypt their messages to this account.
     pub fn registration(key: &KeyFile) -> Body {
         Act::Register {
             key: ReaderKey::of_account(key).id().bytes(),

@@ -21,8 +21,10 @@ pub(crate) struct DailyUsage {
 }
 
 impl DailyUsage {
-    /// Counts one write against `quota`. A counter dated tomorrow is kept, so that two services
-    /// whose clocks differ do not reset each other's counts.
+    /// Counts one write, or fails if the day's count has reached `quota`.
+    ///
+    /// The count restarts each UTC day. A counter dated tomorrow is not reset, so that two service
+    /// instances whose clocks differ do not erase each other's counts.
     pub(crate) fn spend(&mut self, now_ms: u64, quota: u32) -> Result<()> {
         let day = now_ms / DAY_MS;
         if !(day..=day + 1).contains(&self.day) {

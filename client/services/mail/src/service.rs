@@ -29,7 +29,8 @@ use crate::rules::{
 
 const MAX_CONCURRENT_CALLS: usize = 128;
 const MAX_SKEW_MS: u64 = 10 * 60_000;
-/// Shorter than a client's timeout, so that the client learns the cause.
+/// The time limit for serving one call. It is shorter than the client's timeout, so that the client
+/// receives an error that explains the failure.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long the result of a health check is cached. Anyone can request a check, and each one writes
 /// to the bucket.

@@ -115,7 +115,7 @@ impl ClusterBucket {
         let asking = self
             .client
             .unreconciled_before_ms(self.bucket.clone(), mirror);
-        // The destination of a dry run may not exist.
+        // Tolerate a missing bucket, because a dry run does not create its destination.
         let before_ms = none_if_not_found(asking.await)?.unwrap_or(0);
 
         let is_recent = wmall_runtime::clock::now_ms()

@@ -26,7 +26,8 @@ pub(crate) struct ListingEntry {
     /// A fingerprint that changes whenever one of the name's versions changes.
     pub(crate) fingerprint: String,
     pub(crate) is_empty: bool,
-    /// False if the name has only noncurrent versions and delete markers.
+    /// Whether a current object exists under this name. False if there are only noncurrent versions
+    /// and delete markers.
     pub(crate) is_current: bool,
 }
 
@@ -44,7 +45,8 @@ pub(crate) struct Object {
 }
 
 impl Object {
-    /// Returns this object at another location of an S3 service.
+    /// Returns a clone whose `s3_path` is `path`. The ETag is cleared, because it belongs to the
+    /// old path.
     pub(crate) fn with_s3_path(&self, path: &object_store::path::Path) -> Self {
         Self {
             s3_path: Some(path.clone()),
@@ -66,16 +68,17 @@ impl Object {
     }
 }
 
-/// A mirror compares this many of the newest versions of a name.
+/// Maximum number of versions of one object that a mirror compares, starting with the newest.
 pub(crate) const MAX_VERSIONS: usize = 10_000;
 
-/// An entry of a name's history, which is sorted from the newest to the oldest.
+/// One version of an object, or a delete marker. An object's history is a list of these, newest
+/// first.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Version {
     /// The time at which the original was written, in microseconds. It identifies the version on
     /// both sides; see `wmall_proto::copies`.
     pub(crate) origin: u64,
-    /// The id in a cluster.
+    /// The version id, if this version is stored in a cluster.
     pub(crate) id: VersionId,
     /// `None` for a delete marker.
     pub(crate) object: Option<Object>,
@@ -85,8 +88,8 @@ pub(crate) struct Version {
     /// Whether this may be a copy whose `origin` is the time of copying, not the time of the
     /// original write.
     pub(crate) is_undated: bool,
-    /// Whether this is the latest version, but the object under its name on the S3 service does not
-    /// match it.
+    /// Whether this is the latest version, but the S3 key for the object's name does not reflect
+    /// it. Readers of that key should always see the latest version.
     pub(crate) is_misplaced: bool,
 }
 
@@ -109,13 +112,13 @@ impl Version {
     }
 }
 
-/// A change to a name's history in the destination.
+/// A change that the mirror makes to one object's versions in the destination bucket.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum DestinationChange {
     /// Stores this version of the source. In a cluster, the condition protects a concurrent write
     /// from being replaced.
     Add(Version, Condition),
-    /// Gives this copy other tags or another lock.
+    /// Updates the tags or the Object Lock settings of a version in the destination.
     Relabel(Version, Properties),
     /// Deletes this copy.
     Delete(Version),

@@ -21,9 +21,9 @@ use crate::s3::{PART_BYTES, nested_mirror};
 use crate::side::Side;
 use crate::summary::{MirrorSummary, Omissions};
 
-/// Objects that are compared or copied at the same time.
+/// Maximum number of objects that are compared or copied at the same time.
 const CONCURRENT_OBJECTS: usize = 32;
-/// Objects of at least `PART_BYTES` that are copied at the same time.
+/// Maximum number of large objects, of at least `PART_BYTES`, that are copied at the same time.
 const CONCURRENT_LARGE_OBJECTS: u64 = 4;
 const MAX_REPORTED_MIRROR_NAME_BYTES: usize = 180;
 /// After this many failures in a row, a pass checks that both sides still respond.
@@ -42,7 +42,8 @@ pub struct MirrorOptions {
     pub dry_run: bool,
     /// The pool of a bucket that the mirror creates.
     pub pool: Option<PoolName>,
-    /// Makes the clusters monitor the mirror, and warn beyond this lag.
+    /// If set, the clusters monitor the mirror, and warn when it falls further behind than this
+    /// duration.
     pub max_lag: Option<Duration>,
     /// A directory for the index of compared objects.
     pub cache: Option<PathBuf>,
@@ -56,7 +57,7 @@ pub struct MirrorOptions {
     pub delete_versions: bool,
 }
 
-/// The result of a pass for one name, or the sum for all names.
+/// What a mirror pass did for one object name, or the sum over all names.
 #[derive(Default)]
 struct PassOutcome {
     summary: MirrorSummary,
@@ -128,7 +129,8 @@ impl Mirror {
         })
     }
 
-    /// Makes one pass. An object that fails does not stop the others.
+    /// Runs one pass: compares the two sides and copies what the destination lacks. An object that
+    /// fails does not stop the others.
     ///
     /// # Errors
     ///
@@ -340,7 +342,8 @@ impl Mirror {
         }
     }
 
-    /// Returns a name's history in the source and in the destination.
+    /// Returns the versions of the object `name` in the source, and its versions in the
+    /// destination.
     async fn histories(&self, name: &str) -> Result<(Vec<Version>, Vec<Version>)> {
         tokio::try_join!(
             self.source.source_versions(name),
@@ -375,8 +378,9 @@ impl Mirror {
         outcome
     }
 
-    /// Confirms by a lookup that the source lacks a name that only the destination listed, and
-    /// counts its removals.
+    /// Handles an object that appears only in the destination's listing. Looks it up to confirm
+    /// that the source lacks it, and then counts the removals that it needs. Nothing is removed
+    /// yet.
     async fn confirm_surplus(&self, rules: &PassRules, name: &str) -> Result<PassOutcome> {
         if !rules.deletes || name.is_empty() {
             return Ok(PassOutcome::default());
@@ -610,7 +614,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// Compares a name again, applies its removals, and returns their number.
+    /// Compares an object on both sides again, and removes from the destination what the new plan
+    /// says. Returns the number of removals.
     async fn apply_removals(&self, rules: &PassRules, name: &str) -> Result<u64> {
         let (originals, copies) = self.histories(name).await?;
         let plan = plan(rules, &originals, &copies, now_ms());

@@ -34,12 +34,14 @@ pub(crate) struct PassRules {
     pub(crate) deletes: bool,
     /// Whether the mirror also deletes versions by their ids. Otherwise it only hides them.
     pub(crate) deletes_versions: bool,
-    /// Whether the source is a cluster, which knows when it was restored.
+    /// Whether the source can report that its metadata was restored from a backup. Only a cluster
+    /// can.
     pub(crate) knows_restores: bool,
     pub(crate) if_newer: IfNewer,
     /// A metadata restore may have made the source lose ("forget") writes from before this time.
     pub(crate) unreconciled_before_ms: u64,
-    /// A restore may have brought back the destination's delete markers from before this time.
+    /// The destination's delete markers from before this time are suspect: restoring its metadata
+    /// from a backup may have brought back markers that had been removed.
     pub(crate) revived_before_ms: u64,
 }
 
@@ -61,7 +63,7 @@ pub(crate) struct NamePlan {
     pub(crate) changes: Vec<DestinationChange>,
     /// The changes that delete or hide content. They wait until everything has been copied.
     pub(crate) removals: Vec<DestinationChange>,
-    /// Each original that has a copy, with that copy.
+    /// Pairs of a version in the source and its existing copy in the destination.
     pub(crate) matches: Vec<(Version, Version)>,
     pub(crate) conflict: Option<Conflict>,
     pub(crate) omitted: Omissions,
@@ -90,8 +92,8 @@ fn extend_lock(held: ObjectLock, other: ObjectLock, now_ms: u64) -> ObjectLock {
     }
 }
 
-/// Plans one name. `originals` is its history in the source and `copies` its history in the
-/// destination, both newest first.
+/// Plans the changes that bring one object in the destination up to date. `originals` are its
+/// versions in the source and `copies` its versions in the destination, both newest first.
 pub(crate) fn plan(
     rules: &PassRules,
     originals: &[Version],
@@ -123,7 +125,8 @@ impl Planner<'_> {
             && self.rules.if_newer != IfNewer::Replace
     }
 
-    /// Records that a copy stays although the source differs.
+    /// Records why the destination keeps `copy` although the source differs: either the source may
+    /// have lost it in a metadata restore, or it is newer.
     fn record_conflict(&mut self, copy: &Version) {
         let conflict = if self.may_be_lost_in_source_restore(copy) {
             Conflict::Forgotten
@@ -149,7 +152,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Plans only the current object, because one of the sides has no history.
+    /// Plans the changes to an object's current version only. Used when the source or the
+    /// destination does not keep older versions.
     fn plan_current(&mut self, originals: &[Version], copies: &[Version]) {
         let noncurrent = originals
             .iter()

@@ -196,7 +196,8 @@ impl S3Bucket {
         self.root().is_some()
     }
 
-    /// Returns the part of the prefix that lies within the mirror.
+    /// Returns `prefix` relative to the mirror's root directory, or an empty string if there is no
+    /// mirror.
     fn directory(&self) -> &str {
         self.root().map_or("", |root| &self.prefix[root.len()..])
     }
@@ -274,7 +275,8 @@ impl S3Bucket {
         .boxed()
     }
 
-    /// Lists the names that have a current object or a record.
+    /// Lists the object names under the prefix. This includes names that have no current object,
+    /// but for which the mirror has stored a list of versions.
     pub(crate) fn list(&self) -> BoxStream<'_, Result<ListingEntry>> {
         let objects = self.list_under(self.prefix.clone());
         if !self.is_mirror() {
@@ -300,8 +302,9 @@ impl S3Bucket {
             .boxed()
     }
 
-    /// Describes the object at a path. The service's lock is included only for an object that no
-    /// mirror wrote.
+    /// Reads the metadata of the object at `location`, or returns `None` if it does not exist. The
+    /// S3 service's own Object Lock settings are included only if the object was not written by a
+    /// mirror.
     pub(crate) async fn describe(&self, location: &Path) -> Result<Option<Version>> {
         let head = GetOptions {
             head: true,

@@ -137,7 +137,8 @@ enum PageItem {
     Other,
 }
 
-/// A bucket's versioning, as far as the key may read it.
+/// A bucket's versioning settings. They may be incomplete if the S3 access key lacks permission to
+/// read them.
 pub(crate) struct KnownVersioning {
     pub(crate) versioning: Versioning,
     /// False if the bucket may have versions or locks that `versioning` does not show.
@@ -259,7 +260,7 @@ impl RawS3Client {
 
         if locking.object_lock_enabled == "Enabled" {
             let RetentionPeriod { mode, days, years } = locking.rule.default_retention;
-            // Four years have 1461 days.
+            // Count a year as 365.25 days (1461 / 4) to allow for leap years, and round up.
             let period_ms =
                 (u64::from(days) + (u64::from(years) * 1461).div_ceil(4)).saturating_mul(DAY_MS);
             let default = parse_mode(&mode).map(|mode| DefaultRetention { mode, period_ms });

@@ -58,7 +58,8 @@ pub(crate) fn s3_key_to_name(key: &str) -> Option<String> {
     (key.split('/').next() != Some(INTERNAL_DIRECTORY)).then(|| Vec::from_iter(segments).join("/"))
 }
 
-/// Returns the headers that the service's own clients should see.
+/// Selects the content headers and user metadata to store as ordinary S3 headers, so that S3
+/// clients other than the mirror can read them.
 pub(crate) fn native_attributes(attributes: &Attributes) -> object_store::Attributes {
     let mut all = object_store::Attributes::new();
     let mut bytes = 0;
@@ -93,7 +94,8 @@ pub(crate) fn native_attributes(attributes: &Attributes) -> object_store::Attrib
     all
 }
 
-/// Returns the attributes of an object that no mirror wrote.
+/// Builds the attributes of an object that was not written by a mirror, from its ETag and its S3
+/// response headers.
 pub(crate) fn foreign_attributes(etag: &str, response: &hyper::HeaderMap) -> Attributes {
     let is_stored = |name: &str| {
         name == "expires"

@@ -237,7 +237,8 @@ impl<'a> S3VersionHistory<'a> {
         self.save().await
     }
 
-    /// Puts the latest version under the name, or removes the name after a delete marker.
+    /// Writes the latest version to the object's own S3 key, or deletes that key if the latest
+    /// version is a delete marker. The previous content is archived first.
     async fn publish_latest(&mut self) -> Result<()> {
         let latest = self
             .versions
@@ -263,8 +264,9 @@ impl<'a> S3VersionHistory<'a> {
         }
     }
 
-    /// Writes or removes the name's record. A single current object without properties needs no new
-    /// record.
+    /// Writes the JSON record that lists the object's versions, or deletes it if no version is
+    /// left. No record is created for an object with only a current version and no properties, such
+    /// as tags or a lock.
     async fn save(&mut self) -> Result<()> {
         let path = self.bucket.record_path(self.name)?;
         let is_plain = |version: &Version| {

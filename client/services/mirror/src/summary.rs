@@ -19,7 +19,8 @@ pub struct MirrorSummary {
     pub unchanged: u64,
     /// Number of objects that were removed from the destination.
     pub removed: u64,
-    /// Number of directory markers, of objects removed during the pass, and of files that a restore leaves out.
+    /// Number of source entries that were skipped: directory markers, objects that were removed
+    /// during the pass, and files that are excluded when a chain's archive is restored.
     pub skipped: u64,
     /// Number of copies whose tags, lock or delete markers changed.
     pub updated: u64,
@@ -29,7 +30,8 @@ pub struct MirrorSummary {
     pub forgotten: u64,
     /// The first 1,000 objects that are newer in the destination, unless they count as failed.
     pub kept: Vec<String>,
-    /// What the destination did not get.
+    /// Counts of the versions, locks, tags and removals that could not be mirrored to the
+    /// destination.
     pub omitted: Omissions,
     /// Whether the source locks its new objects, and the destination does not.
     pub is_unprotected: bool,

@@ -161,7 +161,8 @@ impl<'a> AmountText<'a> {
         let whole = groups.concat();
         let digits = format!("{whole}{fraction}");
         let is_digits = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-        // The number of digits up to the last decimal that is kept.
+        // Count the digits of the fixed-point result: the whole part, adjusted by the exponent,
+        // plus `DECIMALS`.
         let kept =
             (whole.len() + DECIMALS).saturating_add_signed(exponent.parse::<i8>().ok()?.into());
         if !is_grouped || !is_digits || kept > MAX_DIGITS + DECIMALS {

@@ -69,7 +69,8 @@ pub struct Comparison {
 
 /// A file with each member's points.
 pub struct Balances {
-    /// The line and the points of each member, with nine decimals.
+    /// For each member number, its line number in the file and its points. The points are a
+    /// fixed-point number with nine decimals.
     members: BTreeMap<String, (u64, i128)>,
     /// The file's encoding, preview, warnings and bad rows.
     pub findings: Findings,

@@ -87,9 +87,11 @@ impl ConnectorState {
         };
     }
 
-    /// Sends the next batch, and waits for a sale if the queue is then empty. A sale that exceeds
-    /// the daily limit stays queued, as do later entries about that sale, while the rest of the
-    /// queue is sent.
+    /// Sends the next batch of queued sales to the ledger. If the queue is then empty, waits for a
+    /// new sale.
+    ///
+    /// A sale that the ledger rejects for exceeding the daily limit stays in the queue, as do later
+    /// entries about the same sale. They do not block the other sales.
     async fn send_queued_sales(&self) -> Result<(), BoxError> {
         let mut postponed = BTreeSet::new();
         // The number of postponed entries at the front of the queue.

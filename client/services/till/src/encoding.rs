@@ -10,7 +10,8 @@ use crate::error::quoted;
 
 /// The number of bytes of non-ASCII lines to sample.
 const SAMPLE_BYTES: usize = 256 << 10;
-/// With this many different bytes outside ASCII, the detector's result counts as certain.
+/// A detected encoding is trusted if the sample has at least this many distinct non-ASCII byte
+/// values.
 const MIN_DISTINCT_BYTES_FOR_CERTAINTY: usize = 24;
 
 /// A character encoding. It is parsed from a name such as `utf-8`, `gbk`, `big5` or `windows-1252`.

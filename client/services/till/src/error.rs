@@ -17,7 +17,8 @@ pub enum TillError {
         /// What to try.
         hint: &'static str,
     },
-    /// The ledger has recorded a row's reference with other content.
+    /// The ledger already has an entry with this row's reference, and that entry differs from the
+    /// row.
     #[error(
         "line {line}: the reference {reference:?} was recorded before with another member or other points"
     )]
@@ -27,7 +28,8 @@ pub enum TillError {
         /// The row's reference.
         reference: String,
     },
-    /// The ledger did not record this line, and perhaps later ones.
+    /// Sending a batch of rows to the ledger failed. The row at `line` was not imported, and later
+    /// rows may not have been.
     #[error("line {line} and perhaps later ones are not imported: {source}")]
     Ledger {
         /// The line on which the first row of the batch starts.
@@ -64,7 +66,7 @@ pub(crate) fn invalid(line: u64, why: impl Into<String>, hint: &'static str) -> 
     }
 }
 
-/// Quotes the start of a field for a message.
+/// Returns the first 40 characters of `text` in quotes, for use in an error message.
 pub(crate) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(40).collect::<String>())
 }

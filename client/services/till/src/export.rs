@@ -330,7 +330,7 @@ impl Export {
         )))
     }
 
-    /// Joins the rows into sales, and completes the totals.
+    /// Combines the rows that share a reference into sales, and adds those sales to `totals`.
     fn join_rows(
         &mut self,
         mut unresolved: Spool<UnresolvedRow>,

@@ -10,7 +10,8 @@ use crate::sale::{Refund, Sale};
 /// Number of rows that a preview shows.
 pub(crate) const PREVIEW_ROWS: usize = 10;
 
-/// What an export contains. Points are whole points.
+/// Counts and sums over the rows of a till export. Amounts of points are in whole points, not in
+/// the ledger's base units.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "TillTotals")]
 pub struct Totals {
@@ -52,7 +53,7 @@ impl Totals {
     }
 }
 
-/// How a file was read.
+/// The importer's report on a file: its encoding, a preview, warnings and bad rows.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 #[schemars(rename = "ImportFindings")]
 #[non_exhaustive]

@@ -349,7 +349,8 @@ impl Notifier {
         Ok(())
     }
 
-    /// Returns the listed member numbers by their ids.
+    /// Reads the file of member numbers, and returns a map from each hashed member id to its member
+    /// number.
     async fn member_numbers(&self, till: &Till) -> Result<BTreeMap<[u8; 16], String>, BoxError> {
         let Some(path) = self.members_file.clone() else {
             return Ok(BTreeMap::new());

@@ -15,12 +15,13 @@ const BUILT_IN_PROFILES: [(&str, &str); 4] = [
     ("shopify", include_str!("../profiles/shopify.toml")),
     ("square", include_str!("../profiles/square.toml")),
 ];
-/// What a spreadsheet shows for a formula that has failed. `#N/A`, a lookup without a result, means no member.
+/// The error values that a spreadsheet shows for a failed formula. `#N/A` is not treated as an
+/// error: it is a lookup without a result, so the sale has no member.
 const FORMULA_ERRORS: [&str; 7] = [
     "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!",
 ];
 
-/// What several rows with one reference mean.
+/// How to find a receipt's amount when several rows of an export have the same receipt reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -210,7 +211,8 @@ impl Profile {
         Ok(member_number(text)?.filter(|number| !is_guest(number)))
     }
 
-    /// Returns the meaning of a status, or `None` for an unlisted one that counts as paid.
+    /// Translates the till's word for a sale's status. If the profile does not list the word,
+    /// returns `None` when `others_are_paid` is set, and an error otherwise.
     pub(crate) fn status(&self, text: &str) -> Result<Option<SaleStatus>, String> {
         let Statuses {
             paid,

@@ -96,7 +96,8 @@ impl<I: QueueItem> Queue<I> {
         for entry in fs::read_dir(directory.join(PENDING_DIR))? {
             let entry = entry?;
             match entry.file_name().to_string_lossy() {
-                // An interrupted write was never acknowledged.
+                // A `.new` file is left by an interrupted write. Its item was never acknowledged,
+                // so the file can be deleted.
                 name if name.ends_with(".new") => fs::remove_file(entry.path())?,
                 name => files.push((entry.metadata()?.modified()?, name.into_owned())),
             }
@@ -164,7 +165,8 @@ impl<I: QueueItem> Queue<I> {
         Ok(PushOutcome::Stored)
     }
 
-    /// Returns up to `max` of the oldest items from index `from` on, and rejects damaged files among them.
+    /// Returns up to `max` items in queue order, starting at index `from`. An item whose file is
+    /// damaged is moved to the directory of rejected items instead.
     pub(crate) fn read(&mut self, from: usize, max: usize) -> io::Result<Vec<I>> {
         let mut items = Vec::new();
         while items.len() < max

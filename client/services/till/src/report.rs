@@ -24,7 +24,7 @@ const MAX_ROWS: usize = 1_000_000;
 pub struct Day(u64);
 
 impl Day {
-    /// Returns the day of a time.
+    /// Returns the UTC day that contains a timestamp in milliseconds since the Unix epoch.
     pub fn of(ms: u64) -> Self {
         Self(ms / DAY_MS)
     }
@@ -63,7 +63,7 @@ impl std::fmt::Display for Day {
     }
 }
 
-/// What the rows of a report stand for.
+/// How a sales report groups its figures into rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Grouping {
     /// A day.

@@ -48,7 +48,8 @@ pub(crate) struct ColumnLayout<const N: usize> {
     pub(crate) hint: &'static str,
 }
 
-/// Parses a list such as `reference=invoice,amount=total`. Roles that it omits keep their own names.
+/// Parses a list of `role=header` pairs, such as `reference=invoice,amount=total`. A role that is
+/// not listed uses its own name as the header name.
 pub(crate) fn parse_column_names<const N: usize>(
     roles: [&str; N],
     text: &str,
@@ -76,7 +77,8 @@ pub(crate) fn parse_column_names<const N: usize>(
     Ok(names)
 }
 
-/// The header names that differ from the profile's, by role. The name `none` ignores a column.
+/// Overrides of the profile's header names, for each column role such as `amount`. The header name
+/// `none` means that the column is not read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Columns(pub(crate) [Option<String>; 7]);
 
@@ -106,7 +108,7 @@ impl FromStr for Columns {
 /// Whether a field labels the row of totals below a spreadsheet.
 pub(crate) fn is_totals_label(text: &str) -> bool {
     const LABELS: &str = "total totals subtotal grandtotal sum summe gesamt gesamtsumme totale totaal razem итого 合计 总计 小计 总和 汇总 共计 本页合计 合計 總計 総計 小計 합계";
-    // Most fields are numbers or dates.
+    // Return early for numbers and dates, which make up most fields. A label starts with a letter.
     if !text.trim_start().starts_with(char::is_alphabetic) {
         return false;
     }
@@ -362,7 +364,7 @@ impl<const N: usize> RowReader<N> {
         self.positions[column].is_some()
     }
 
-    /// Returns the header's names that the layout does not have.
+    /// Returns the names of the file's columns that the importer does not read.
     pub(crate) fn ignored_columns(&self) -> Vec<String> {
         let is_ignored = |(at, name): &(usize, &String)| {
             !name.is_empty() && !self.positions.contains(&Some(*at))

@@ -77,7 +77,7 @@ pub(crate) enum SaleStatus {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Refund {
-    /// The points that the sale keeps after all its refunds so far.
+    /// The number of the sale's points that the customer keeps after all refunds so far.
     Leaves(u64),
     /// A single refund of the sale whose reference is `sale`. If `sale` is `None`, the refund has
     /// the same reference as its sale. `ordinal` numbers refunds of the same size, so that they are

@@ -17,7 +17,8 @@ use crate::sale::{Refund, Sale};
 pub(crate) const DAILY_LIMIT_CODE: u16 = 804;
 const UNKNOWN_SALE_CODE: u16 = 903;
 pub(crate) const REFUND_EXCEEDS_SALE_CODE: u16 = 904;
-/// The result codes that a single entry can cause. All other codes concern the key or the merchant.
+/// The ledger's rejection codes that are caused by one entry of a batch. Any other code means a
+/// problem with the signing key or the merchant, and so affects every entry.
 const PER_ENTRY_CODES: [u16; 6] = [
     ENTRY_CONFLICT,
     UNKNOWN_SALE_CODE,
@@ -53,7 +54,8 @@ pub(crate) struct BatchOutcome {
     /// The indexes of the refunds that were skipped because their sale is already recorded with a
     /// refunded total, which may include them. See [`REFUND_SKIPPED_MESSAGE`].
     pub(crate) skipped: Vec<usize>,
-    /// The indexes of the refunds that name no member, and whose sale has no points.
+    /// The indexes of the refunds that cannot be attributed to anyone: they name no member, and no
+    /// points are recorded for the refunded sale.
     pub(crate) unmatched: Vec<usize>,
 }
 

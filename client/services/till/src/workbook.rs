@@ -73,8 +73,8 @@ fn cell_text(cell: &DataRef<'_>, format: &str) -> String {
     }
 }
 
-/// Returns the positions of a sheet's formulas if none has a saved result. Otherwise a spreadsheet
-/// has calculated the sheet, and the set is empty.
+/// Returns the positions of all formula cells if the sheet was saved without being calculated. If
+/// any formula has a saved result, the sheet counts as calculated and the set is empty.
 fn uncalculated_formulas(
     workbook: &mut Xlsx<BufReader<File>>,
     sheet: &str,

@@ -15,7 +15,8 @@ pub(crate) const CHECKED_DAYS: u64 = 7;
 pub(crate) const BASELINE_DAYS: u64 = 28;
 const MIN_BASELINE_SAMPLES: usize = 5;
 
-/// What is unusual.
+/// The kind of unusual activity that an alert reports. Each variant describes what the alert's
+/// value measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -158,8 +159,9 @@ impl ShopActivity {
             .find(|all: &Vec<u64>| all.len() >= MIN_BASELINE_SAMPLES)
     }
 
-    /// Returns the baseline if `value` is unusually high, and `None` otherwise. The baseline is 0
-    /// for activity without one.
+    /// Checks whether `value`, an account's total for one day, is unusually high. If so, returns
+    /// the usual daily total, or 0 if `value` was judged by a fixed rule instead. Otherwise returns
+    /// `None`.
     fn exceeded_baseline(
         &self,
         kind: AlertKind,

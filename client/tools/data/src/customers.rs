@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, DAY_MS};
 
-/// A closed order of which the buyer kept something.
+/// A closed order that was not completely returned or refunded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Purchase {
     /// The buyer.
@@ -20,7 +20,8 @@ pub struct Purchase {
     pub products: Vec<u32>,
 }
 
-/// A group of customers. A customer is in the first group that fits its scores.
+/// A marketing segment, chosen from a customer's scores of 1 to 5 for recency, frequency and value.
+/// A customer belongs to the first variant whose condition holds.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -55,7 +56,8 @@ pub struct CustomerScore {
     /// The total value of the orders, in units of POINT.
     #[serde(with = "Decimal")]
     pub spent: u64,
-    /// Starts at 5, and drops by 1 at 30, 60, 120 and 240 days after the last order.
+    /// The recency score. It is 5 right after an order, and drops by 1 when 30, 60, 120 and 240
+    /// days have passed since the last order.
     pub recency: u8,
     /// The customer's quintile by number of orders. Tied customers share their middle rank.
     pub frequency: u8,
@@ -165,7 +167,7 @@ pub fn segments(scores: &[CustomerScore]) -> Vec<SegmentTotal> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Cohort {
-    /// Such as `2026-01`.
+    /// The month of the customers' first order, such as `2026-01`.
     pub month: String,
     /// How many of the cohort's customers ordered in `month`, and in each later month up to now.
     pub active: Vec<u64>,

@@ -22,7 +22,8 @@ pub struct DayForecast {
 pub struct RedemptionForecast {
     /// Today and the next six days. Empty with less than a week of history.
     pub days: Vec<DayForecast>,
-    /// Number of past days that were forecast from the days before them.
+    /// Number of past days on which the forecasting method was tested. Each was predicted from the
+    /// days before it, and compared with its actual redemptions.
     pub tested_days: u64,
     /// The total absolute error on the tested days, in percent of their actual redemptions. Null if
     /// they had no redemptions.
@@ -31,7 +32,8 @@ pub struct RedemptionForecast {
     pub naive_error_percent: Option<u64>,
 }
 
-/// Returns the mean of the same weekday in up to `weeks` earlier weeks. `day` is at least 7.
+/// Averages the values of `history` at the indexes `day - 7`, `day - 14` and so on, going back at
+/// most `weeks` weeks. `day` must be at least 7.
 fn weekday_mean(history: &[u64], day: usize, weeks: usize) -> u64 {
     let earlier = history[..=day - 7].iter().rev().step_by(7).take(weeks);
     let count = earlier.len() as u128;

@@ -30,7 +30,8 @@ pub struct Insights<'a> {
     pub merchant: AccountId,
 }
 
-/// A result, and how far back its inputs reach.
+/// A result computed from a shop's activity, with the cutoff time if older activity had to be left
+/// out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Recent<T> {
@@ -45,7 +46,9 @@ fn days_ago(days: u64) -> u64 {
     (now_ms() / DAY_MS).saturating_sub(days) * DAY_MS
 }
 
-/// Returns the entries of a till's transaction that had an effect, each with its units.
+/// Returns each change to points that a till's transaction recorded, with its amount in base units.
+/// Entries that the ledger ignored as repeats are omitted. Returns `None` unless the transaction
+/// records entries for `wanted_merchant`.
 fn recorded_entries(
     unsigned: &Unsigned,
     receipt: &Receipt,

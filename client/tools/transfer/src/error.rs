@@ -18,7 +18,8 @@ pub enum TransferCode {
     OutputClosed,
     /// A file name is not a valid object name, or an object name is not a safe path.
     BadName,
-    /// Another file or directory needs an object's local path.
+    /// An object cannot be downloaded, because its local path conflicts with another file or
+    /// directory.
     NameConflict,
     /// Some files of a directory were not copied.
     FilesFailed,
@@ -120,7 +121,8 @@ pub fn with_causes(error: &dyn std::error::Error) -> String {
     let mut cause = error.source();
     while let Some(error) = cause {
         let next = error.to_string();
-        // Transparent errors repeat their cause.
+        // A wrapper error may have the same message as its cause, so avoid printing that message
+        // twice.
         if !text.ends_with(&next) {
             text = format!("{text}: {next}");
         }

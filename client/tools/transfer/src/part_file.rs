@@ -26,7 +26,8 @@ pub const MIN_RESUMED_BYTES: u64 = 16 << 20;
 /// Bytes per write. A download arrives in small parts, and each write is handed to another thread.
 const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
-/// A locked part file.
+/// The temporary file that receives a download until it is complete. It is locked against other
+/// downloads.
 pub struct PartFile {
     directory: OwnedFd,
     target: OsString,

@@ -18,7 +18,7 @@ pub(crate) fn count(number: u64) -> Cell {
     Cell::new(format_with_separators(number, 0), number).class("number")
 }
 
-/// A time. Its JSON value is in milliseconds since the Unix epoch.
+/// Returns a table cell for a time. Its JSON value is in milliseconds since the Unix epoch.
 pub(crate) fn time(ms: u64) -> Cell {
     Cell::new(show_time(ms), ms).class("time")
 }
@@ -37,7 +37,7 @@ pub(crate) fn transaction(id: TransactionId) -> Cell {
         .link(format!("/transactions/{id}"))
 }
 
-/// An order of the mall.
+/// Returns a table cell for the number of a mall order.
 pub(crate) fn order(id: u64) -> Cell {
     Cell::new(tr!("Order {}", id), id).link(format!("/orders/{id}"))
 }
@@ -78,7 +78,7 @@ fn amount_json(symbol: &str, units: i128, decimals: u8) -> Value {
     json!({ "asset": symbol, "units": units.to_string(), "amount": format!("{}{amount}", if units < 0 { "-" } else { "" }) })
 }
 
-/// An amount of POINT.
+/// Returns a table cell for an amount of POINT.
 pub(crate) fn point(units: impl Into<i128>) -> Cell {
     let units = units.into();
     let text = format!(
@@ -106,7 +106,7 @@ impl Names {
         .class("number")
     }
 
-    /// A credit, or a debit if `units` is negative.
+    /// Returns a table cell for a balance change: a credit, or a debit if `units` is negative.
     pub(crate) fn change_cell(&self, asset: AssetId, units: i128) -> Cell {
         let (sign, class) = if units < 0 {
             ('−', "number")
@@ -125,7 +125,8 @@ impl Names {
         Cell::text(self.symbol_or_id(asset)).link(format!("/assets/{}", self.symbol_or_id(asset)))
     }
 
-    /// An account without a link, because the caller may not see it.
+    /// Returns a table cell that names an account. It has no link, because the visitor might not be
+    /// allowed to see the account's page.
     pub(crate) fn account_cell(&self, account: &AccountId) -> Cell {
         let value = json!({ "address": account.address(), "name": self.name(account) });
         Cell::new(self.name_or_address(account), value).class(if self.name(account).is_some() {

@@ -26,8 +26,9 @@ use crate::pages;
 use crate::sign_in::{CookieSigner, new_challenge};
 use crate::site::{Site, Visit};
 
-/// The names of the two cookies, and their lifetimes in seconds.
+/// The name of the sign-in challenge's cookie, and its lifetime in seconds.
 const CHALLENGE_COOKIE: (&str, u64) = ("challenge", 600);
+/// The name of the session cookie, and its lifetime in seconds.
 const SESSION_COOKIE: (&str, u64) = ("session", 12 * 3600);
 
 /// The settings of an [`Explorer`].

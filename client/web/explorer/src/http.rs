@@ -193,7 +193,8 @@ impl Request {
             || self.header(header::ACCEPT).starts_with("application/json")
     }
 
-    /// Renders a reply or an error. `frame` surrounds a page in HTML.
+    /// Converts a reply or an error into an HTTP response. For an HTML page, `frame` supplies the
+    /// site's header, navigation and footer.
     pub(crate) fn respond(&self, reply: Result<Reply>, frame: Frame<'_>) -> Response {
         let is_json = self.wants_json();
         let json = |value: serde_json::Value| {
@@ -297,8 +298,8 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
         };
 
         let limited = async {
-            // The app's requests need no permit: they mostly wait for a validator, and the
-            // connection limit bounds them.
+            // Requests under `/app/` are exempt from `MAX_CONCURRENT_REQUESTS`. They mostly wait
+            // for a validator, and the limit on connections already bounds their number.
             let _permit = if request.path.starts_with("/app/") {
                 None
             } else {

@@ -43,7 +43,8 @@ pub(crate) struct Names {
     /// The points programs, by merchant.
     pub(crate) programs: BTreeMap<AccountId, Program>,
     pub(crate) backing: Option<Backing>,
-    /// The overview of WMALL and the income. `None` until the council has created WMALL.
+    /// The equity module's summary of the WMALL token and of the network's income. `None` until the
+    /// council has created WMALL.
     pub(crate) equity: Option<Overview>,
 }
 
@@ -167,7 +168,8 @@ impl Names {
             .find(|program| program.asset == asset)
     }
 
-    /// Returns an asset's symbol, or else its id, as in paths and forms.
+    /// Returns the text that identifies an asset in URLs and forms: its symbol if known, or else
+    /// its id.
     pub(crate) fn symbol_or_id(&self, asset: AssetId) -> String {
         self.assets
             .get(&asset)
@@ -186,7 +188,7 @@ impl Names {
         self.assets.get(&asset).map_or(0, |asset| asset.decimals)
     }
 
-    /// Returns a text such as `1,250 TEA`.
+    /// Formats an amount of an asset with the asset's symbol, as in `1,250 TEA`.
     pub(crate) fn amount(&self, asset: AssetId, units: u64) -> String {
         format!(
             "{} {}",

@@ -175,7 +175,8 @@ impl Site {
         Ok(names)
     }
 
-    /// Starts a visit by the holder of `account`, or an anonymous visit.
+    /// Creates the context for one page request, made by the holder of `account` or, without an
+    /// account, by an anonymous visitor.
     pub(crate) async fn start_visit(
         &self,
         account: Option<AccountId>,
@@ -208,7 +209,7 @@ impl Site {
     }
 }
 
-/// One request's view of the chain.
+/// The context of one page request: who is asking, and which validator supplies the data.
 pub(crate) struct Visit<'a> {
     pub(crate) site: &'a Site,
     pub(crate) rpc: Arc<WsClient>,
@@ -261,7 +262,8 @@ impl Visit<'_> {
         }
     }
 
-    /// Returns the links to a wallet's forms. The explorer has none.
+    /// Returns links to the wallet's forms. When the page is served by the explorer, which cannot
+    /// sign, there are no links.
     pub(crate) fn form_links(&self, all: &[&'static str], query: &str) -> Block {
         Block::Links(
             all.iter()
@@ -301,7 +303,7 @@ impl Visit<'_> {
                 || self.names.program_of(asset).is_some())
     }
 
-    /// Returns the merchants that the caller is, or works for.
+    /// Returns the merchant accounts that the visitor owns or works for as staff.
     pub(crate) fn merchants(&self) -> impl Iterator<Item = &AccountId> {
         self.viewer
             .accounts
@@ -309,7 +311,8 @@ impl Visit<'_> {
             .filter(|account| self.names.programs.contains_key(account))
     }
 
-    /// Returns the links and warnings around a page.
+    /// Builds the parts that surround every page's content, such as navigation links and site-wide
+    /// warnings.
     pub(crate) fn frame(&self) -> Frame<'static> {
         let home = if self.can_sign {
             vec![("Wallet", "/"), ("Chain", "/chain")]

@@ -14,7 +14,7 @@ pub struct Form {
 }
 
 impl Form {
-    /// A form that changes something.
+    /// Creates a form that is submitted with POST, for an action that changes state.
     pub fn post(
         action: impl Into<String>,
         fields: impl Into<Vec<Field>>,
@@ -88,7 +88,7 @@ impl Field {
         }
     }
 
-    /// Sets the explanation.
+    /// Sets the help text that is shown below the input.
     #[must_use]
     pub fn hint(self, hint: &'static str) -> Self {
         Self { hint, ..self }

@@ -149,7 +149,8 @@ impl Compactor {
                     );
                 }
                 Err(SkipReason::Closing) => return ControlFlow::Break(()),
-                // This segment has to wait for the oldest one, which cannot be compacted right now.
+                // The oldest segment must be compacted before this one, but its compaction is
+                // postponed. Postpone this segment too.
                 Err(SkipReason::OldestFirst(oldest)) if self.is_postponed(oldest) => {
                     self.postponed.push((segment, Instant::now() + RETRY_DELAY));
                 }
@@ -533,7 +534,8 @@ impl Compactor {
             None => self.append(records, &mut moves),
         };
 
-        // End the moves even if copying failed.
+        // Tell the index writer that the pieces are no longer being moved, even if copying failed.
+        // It holds back their tombstones until then.
         let (sender, ended) = mpsc::channel();
         self.send(IndexOp::EndMoves(moves, sender))?;
         let _ = ended.recv();

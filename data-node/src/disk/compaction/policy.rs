@@ -14,13 +14,16 @@ use std::collections::BTreeMap;
 
 use wmall_proto::capacity::CapacityLevel;
 
-/// Minimum dead ratio of a segment while the disk has ample free space.
+/// While the disk has ample free space, a segment is compacted only if at least this fraction of
+/// its bytes is dead.
 pub(in crate::disk) const DEAD_RATIO_DEFAULT: f64 = 0.5;
 /// Disk fill ratio up to which free space counts as ample.
 const LOW_FILL_RATIO: f64 = 0.5;
-/// Minimum dead ratio of a segment once the disk has reached the capacity warning level.
+/// Once the disk has reached the capacity warning level, a segment is compacted if at least this
+/// fraction of its bytes is dead.
 const DEAD_RATIO_AT_WARNING: f64 = 0.1;
-/// Minimum dead ratio of a segment while the disk is full and rejects puts.
+/// While the disk is full and rejects puts, a segment is compacted if at least this fraction of its
+/// bytes is dead.
 const DEAD_RATIO_WHEN_FULL: f64 = 0.05;
 
 /// A segment that no longer receives appends.

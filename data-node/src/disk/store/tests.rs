@@ -85,7 +85,8 @@ fn wait_idle(disk: &DiskStore) {
         let (sender, receiver) = mpsc::channel();
         disk.index_ops.send(IndexOp::Barrier(sender)).unwrap();
         receiver.recv().unwrap();
-        // A tombstone's completion comes back through the journal.
+        // Tombstones are appended asynchronously. An empty append waits for the journal to finish
+        // them.
         let _ = disk.journal.append_and_wait(Vec::new());
     }
 }
@@ -487,7 +488,8 @@ async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> Confirmed {
         Ok(Some(_))
     );
 
-    // Piece 4 survives deletion because another upload stamped it. Piece 5 is put again afterwards.
+    // Piece 4 survives its deletion, because another upload that may still commit has a receipt for
+    // it. Piece 5 is put again afterwards.
     let deleted = [0u8, 1, 4, 5, 8, 9, 10];
     store.apply_feed(
         deleted

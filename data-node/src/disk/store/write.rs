@@ -22,7 +22,8 @@ pub(crate) struct NewPiece {
     pub(crate) header: PieceHeader,
     pub(crate) parts: Vec<Bytes>,
     pub(crate) crc: u32,
-    /// Whether to keep the piece out of the page cache, because readers prefer another slot.
+    /// Whether to keep the piece out of the page cache. Set if readers normally get the chunk from
+    /// another disk of its replica set.
     pub(crate) cold: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Checks the plans for all pairs of short histories.
+//! Tests the mirror's planner on every combination of a short version history in the source and one
+//! in the destination.
 
 use super::*;
 use crate::object::Object;

@@ -81,7 +81,7 @@ pub(super) struct Row {
     pub(super) sku: String,
     pub(super) price: Option<u64>,
     pub(super) stock: Option<u32>,
-    /// `Some(None)` removes the limit.
+    /// The variant's purchase limit. `None` keeps the current limit, and `Some(None)` removes it.
     pub(super) limit: Option<Option<u32>>,
     pub(super) return_days: Option<u16>,
     pub(super) product: Option<String>,
@@ -101,7 +101,8 @@ pub struct CatalogueTotals {
     pub variants: u64,
     /// Rows that repeat an earlier row.
     pub duplicates: u64,
-    /// The SKUs of rows that were skipped as a spreadsheet's totals. They may be empty.
+    /// The SKU cell of each row that was skipped because it is a spreadsheet's row of totals, not a
+    /// product. Such a cell may be empty.
     pub skipped: Vec<String>,
     /// Sum of the column `stock`.
     pub stock: u64,
@@ -124,7 +125,8 @@ fn parse_clearable_cell(text: String) -> Option<String> {
     })
 }
 
-/// Puts a cell on one line, with single spaces.
+/// Trims `text` and replaces each run of white space with one space. Returns `None` if nothing is
+/// left.
 fn one_line(text: &str) -> Option<String> {
     Some(Vec::from_iter(text.split_whitespace()).join(" ")).filter(|text| !text.is_empty())
 }

@@ -84,7 +84,8 @@ fn merge_details(
     })
 }
 
-/// Returns a row's variant, and whether it differs from the listed one.
+/// Builds a product variant from a file row and from `known`, the variant that the shop already
+/// lists, if any. Also returns whether the row changes anything.
 fn merge_variant(
     (line, row): &(u64, Row),
     known: Option<&OfferedVariant>,

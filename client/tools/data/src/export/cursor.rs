@@ -30,7 +30,8 @@ pub enum Scope {
 pub(super) struct SourceProgress {
     /// The position in the source before which all rows have been exported.
     pub(super) done: SourcePosition,
-    /// The end of the part that is being written, and its number of rows.
+    /// Set while a part (a batch of rows) is being written: the source position at which the part
+    /// ends, and its number of rows.
     pub(super) writing: Option<(SourcePosition, u64)>,
 }
 
@@ -47,7 +48,8 @@ pub(super) struct ExportCursor {
     /// been exported.
     #[serde(default)]
     pub(super) has_opening: bool,
-    /// The gaps that no complete run has reported yet.
+    /// The gaps in the exported blocks that are still to be reported. They are kept until an export
+    /// run finishes.
     #[serde(default)]
     pub(super) gaps: Vec<ExportGap>,
     /// The precondition for the next write, which detects a concurrent export to the same bucket.
@@ -56,7 +58,8 @@ pub(super) struct ExportCursor {
 }
 
 impl ExportCursor {
-    /// Opens the cursor of the chain `lineage[0]`, or of one of its predecessors.
+    /// Opens the export's saved progress. It must belong to a chain in `lineage`, which lists the
+    /// current chain first and then the chains that it continues.
     pub(super) async fn open(
         to: &Destination,
         lineage: &[[u8; 32]],
@@ -125,7 +128,8 @@ impl ExportCursor {
         self.successions += 1;
         self.has_opening = false;
 
-        // The successor may lack rows of an unfinished part, so the part is planned again.
+        // Forget the range of any part that was being written. The successor chain may lack some of
+        // its rows, so the range must be chosen again.
         for progress in self.sources.values_mut() {
             progress.writing = None;
         }

@@ -30,7 +30,8 @@ pub enum ExportError {
         /// The height of the last final block.
         height: u64,
     },
-    /// The rows of an interrupted part are no longer all available.
+    /// An earlier run was interrupted while writing a batch of rows, and the validator no longer
+    /// has all the rows needed to write that batch again.
     #[error("the validator no longer has all rows of the part that was interrupted")]
     Incomplete,
 }

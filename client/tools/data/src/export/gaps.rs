@@ -16,7 +16,8 @@ pub enum GapKind {
     Undone,
 }
 
-/// Blocks of an earlier chain in which an export and the successor differ.
+/// A range of an earlier chain's blocks on which the export and the successor chain disagree.
+/// Either the export lacks these blocks, or it has them and the successor has discarded them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ExportGap {

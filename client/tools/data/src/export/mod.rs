@@ -29,7 +29,7 @@ pub use self::gaps::{ExportGap, GapKind};
 use self::source::ExportSource;
 use self::tables::OPENING_BALANCES_TABLE;
 
-/// What one run has added.
+/// The result of one export run: how far it got, and how many rows it added.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "ExportedTables")]
 #[non_exhaustive]
@@ -38,9 +38,12 @@ pub struct Exported {
     pub height: u64,
     /// Number of new rows, by table.
     pub rows: BTreeMap<String, u64>,
-    /// The block ranges because of which the earlier chains' rows do not add up to the opening
-    /// balances. Only the first complete run on a successor reports them; the table `gaps` keeps
-    /// them permanently.
+    /// Ranges of earlier chains' blocks that the export lacks or that the successor chain
+    /// discarded. They explain why the exported rows may not add up to the successor's opening
+    /// balances.
+    ///
+    /// Only the first complete run on a successor reports them here. The table `gaps` keeps them
+    /// permanently.
     pub gaps: Vec<ExportGap>,
     /// Why the opening balances of a successor are missing or incomplete, if they are. The next run requests them again.
     pub opening_error: Option<String>,

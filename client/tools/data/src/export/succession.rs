@@ -85,7 +85,9 @@ async fn write_all_balances(
     Ok(rows)
 }
 
-/// Writes the gaps and the inherited balances, once for each successor. Returns the number of balances.
+/// When the export continues on a successor chain, writes the table of gaps and the balances
+/// inherited from the earlier chain. Does so once per successor, and returns the number of balances
+/// written.
 pub(super) async fn write_gaps_and_opening_balances(
     chain: &ChainClient,
     cursor: &mut ExportCursor,

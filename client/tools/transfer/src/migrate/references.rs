@@ -17,7 +17,8 @@ use crate::error::TransferError;
 const MAX_CONCURRENT_IMPORTS: usize = 32;
 const PAGE_SIZE: u32 = 1000;
 
-/// Imports one reference. Returns `false` if its file was not copied.
+/// Imports one reference to a file: an object, a removed version or a pin. Returns `false` if the
+/// file was not copied to the new cluster.
 async fn import(new: &Client, file: FileId, reference: Reference) -> Result<bool, ClientError> {
     match new.import(file, reference).await {
         Err(error) if error.code() == ErrorCode::NotFound => Ok(false),
@@ -116,7 +117,8 @@ pub(super) async fn import_removed(
     for_each_concurrent(by_name, MAX_CONCURRENT_IMPORTS, start, Ok).await
 }
 
-/// Imports the versions of one name that an earlier run has not imported.
+/// Imports the removed versions of one object, except those that an earlier run of the migration
+/// already imported.
 async fn import_versions(
     new: Client,
     (bucket, name, versions): NamedRecord<Vec<TrashRecord>>,

@@ -90,7 +90,8 @@ pub(super) struct Snapshot {
 
 impl Drop for Snapshot {
     fn drop(&mut self) {
-        // Frees the space early. The temporary directory is removed in any case.
+        // Delete the snapshot now to free disk space. A failure is harmless, because its temporary
+        // directory is removed later.
         let _ = std::fs::remove_file(&self.path);
     }
 }

@@ -51,7 +51,8 @@ impl FileStamp {
         SETTLE_TIME.saturating_sub(self.age())
     }
 
-    /// Returns whether the file may still change without a change of its stamp.
+    /// Returns whether the file changed so recently that a further write might not update its
+    /// timestamps.
     pub(super) fn is_recent(&self) -> bool {
         self.age() < UNRELIABLE_TIMESTAMP_WINDOW
     }

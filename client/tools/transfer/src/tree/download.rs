@@ -95,7 +95,8 @@ pub(super) async fn download_directory(
     remove_extra(job, workers, removals).await
 }
 
-/// Rejects a name that is not a plain relative path, or that needs one of the earlier `files` as a directory.
+/// Checks that an object name is safe to use as a local path. It must be a plain relative path, and
+/// none of its parent directories may be in `files`, the names of earlier objects.
 fn check_name(name: &str, files: &AncestorSet) -> Result<(), TransferError> {
     let (code, reason) = if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
         (
@@ -137,7 +138,8 @@ async fn move_conflicting_files_aside(
         remote,
     }) = comparison.next().await?
     {
-        // The length of the conflicting path prefix, and the file to move.
+        // Find a local file that blocks a download. The pair holds the length of the path that is
+        // needed as both a file and a directory, and the name of the file to move.
         let obstacle = match (local, remote) {
             (Some(LocalEntry::File(_)), None) if removals.includes(&name) => {
                 extra.add(&name);

@@ -108,7 +108,8 @@ impl TransferJob {
         }
     }
 
-    /// Fails if the source lacks any of the `markers`.
+    /// Fails if the source lacks any file in `markers`, the files named with `--require`. A missing
+    /// one suggests that the source's disk is not mounted.
     pub(super) async fn check_required_files(
         &self,
         direction: Direction,

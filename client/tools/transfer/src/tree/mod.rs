@@ -192,7 +192,8 @@ impl Transfer {
         self.job.dry_run
     }
 
-    /// Makes one pass over the files. Returns an error only if the observer does.
+    /// Processes every file once. Failures of the transfer are part of the returned result; `Err`
+    /// means only that the progress observer failed.
     pub async fn run(
         &self,
         observer: Arc<dyn TransferObserver>,

@@ -35,7 +35,7 @@ pub(super) async fn copy_all_files(
     // Check again, in case the source was unmounted while the removals were planned.
     job.check_required_files(direction).await?;
 
-    // New files are copied even if too many would be removed.
+    // Exceeding the deletion limit prevents only the removals. New files are still copied.
     let within_limit = delete.map_or(Ok(()), |limit| planned.check_within_limit(limit));
     let removals = if within_limit.is_ok() || job.dry_run {
         planned

@@ -59,7 +59,8 @@ pub(super) struct Removals {
 }
 
 impl Removals {
-    /// Compares both sides. Fails if there is something to remove, and the source has no content.
+    /// Finds the names that exist only in the destination. As a safeguard, fails if there are such
+    /// names and the source has no content at all.
     pub(super) async fn plan(
         job: &Arc<TransferJob>,
         direction: Direction,

@@ -32,10 +32,11 @@ pub trait TransferObserver: Send + Sync {
     /// Reports the number of finished files. `total` is 0 until the files are counted.
     fn file_finished(&self, done: u64, total: u64);
 
-    /// Reports the first of consecutive failures that the cluster has caused.
+    /// Reports that a file failed because of a problem with the cluster. If several files fail this
+    /// way in a row, it is called only for the first.
     fn cluster_failed(&self, error: &TransferError);
 
-    /// Reports a problem that no longer fits in the summary.
+    /// Reports a failed or skipped file that the summary cannot list, because its list is full.
     fn problem_overflowed(&self, problem: &FileProblem);
 
     /// Reports a page of a dry run's changes. An error stops the pass.

@@ -111,7 +111,8 @@ pub(super) async fn restore_all(
     workers: &mut Workers,
 ) -> Result<(), TransferError> {
     while let Some((name, entry)) = versions.next_newest().await? {
-        // Without a range, the metadata nodes choose the version, as they do for a single name.
+        // If the user gave no range of versions, let the metadata nodes choose which version to
+        // restore, as they do when a single object is restored.
         let version = (versions.range != ALL_VERSIONS).then_some(entry.version);
         workers
             .start(name, Some(0), |name, _| {

@@ -19,8 +19,8 @@ pub(super) enum LocalEntry {
     Failed(TransferError),
 }
 
-/// Iterates over the paths below a directory, relative to it. Directories appear only if they fail, with a
-/// trailing slash.
+/// Iterates over the paths below a directory, relative to it. A subdirectory is yielded only to
+/// report an error about it, and its path then ends with a slash.
 pub(super) struct DirectoryWalk<'a> {
     root: &'a Path,
     /// Device and inode of `root` at the start, if it existed.

@@ -19,7 +19,8 @@ use crate::http::Params;
 use crate::language::tr;
 use crate::site::Visit;
 
-/// Maximum number of balances whose rates one page looks up.
+/// Maximum number of an account's balances for which one page looks up an exchange rate, to show
+/// their value in POINT.
 const MAX_VALUED_BALANCES: usize = 100;
 
 /// An account's balances as of a final block.

@@ -78,7 +78,8 @@ impl MerchantPosition {
             .map_or_else(none, |deposit| cells::point(deposit.open.closing))
     }
 
-    /// The deposit as a share of the outstanding points' value. JSON has it in basis points.
+    /// Returns a cell that shows what share of the value of the merchant's outstanding points its
+    /// deposit covers. The JSON value is in basis points.
     pub(super) fn coverage_cell(&self) -> Cell {
         let Some((deposit, liability)) = self
             .deposit

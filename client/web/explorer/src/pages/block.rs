@@ -22,7 +22,8 @@ use crate::names::{format_with_separators, shorten_id};
 use crate::site::Visit;
 use crate::words;
 
-/// Number of a segment's chunks whose disks are listed.
+/// A block's page shows which disks store the block's archive file. It does so for at most this
+/// many chunks of that file.
 const MAX_LISTED_CHUNKS: usize = 64;
 /// Number of transactions up to which a page fetches the whole block. Fetching a larger block over
 /// a slow link could make the page time out.

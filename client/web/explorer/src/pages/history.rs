@@ -159,7 +159,8 @@ fn matching_balance_changes(
     if all.is_empty() { vec![None] } else { all }
 }
 
-/// Returns the table of a page, with one row per balance change, and the parameter `before` of the next page.
+/// Renders one page of an account's history as a table, with one row per balance change. Also
+/// returns the value of the `before` URL parameter that selects the next page.
 pub(super) async fn table(
     visit: &Visit<'_>,
     account: AccountId,

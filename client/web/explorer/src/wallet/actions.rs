@@ -27,7 +27,7 @@ use crate::sign_in::random_token;
 use crate::site::Site;
 
 const MAX_ACTIONS: usize = 64;
-/// The time within which a review must be confirmed.
+/// How long the user has to confirm an action after the wallet has prepared it for review.
 const REVIEW_LIFETIME: Duration = Duration::from_secs(600);
 /// How long the request that confirms an action waits for its outcome. After that, the browser is
 /// sent to a status page that updates itself.

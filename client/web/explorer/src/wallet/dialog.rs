@@ -22,7 +22,7 @@ use crate::language::{is_chinese, tr};
 use crate::sign_in::random_token;
 use crate::site::Visit;
 
-/// What a submitted form asks for.
+/// What the wallet should do as the result of a submitted form.
 pub(super) enum Intent {
     /// An action of the wallet's account.
     Act(Body),
@@ -34,7 +34,7 @@ pub(super) enum Intent {
     Cosign(Box<Transaction>),
     /// An import, which takes many transactions.
     Import(Review),
-    /// A page, with nothing to sign.
+    /// A reply to show at once, because the form needs no transaction.
     Show(Reply),
 }
 
@@ -52,7 +52,8 @@ impl<E: Into<PageError>> From<E> for FormExit {
 
 pub(super) type FormResult<T = Intent> = std::result::Result<T, FormExit>;
 
-/// One request to `/do/NAME`.
+/// The state of one request to a wallet form at `/do/NAME`: the fields that its handler has
+/// declared, and the values that the user submitted.
 pub(super) struct Dialog<'a> {
     pub(super) visit: &'a Visit<'a>,
     pub(super) chain: &'a ChainClient,
@@ -94,7 +95,8 @@ impl<'a> Dialog<'a> {
         }
     }
 
-    /// Reads a parameter of the URL, and passes it on in the form.
+    /// Reads a URL parameter, and adds it to the form as a hidden field so that it is submitted
+    /// too.
     pub(super) fn hidden<T: FromStr<Err: ToString>>(&mut self, name: &'static str) -> Result<T> {
         self.field(Field::new("hidden", name, "")).get()
     }

@@ -56,7 +56,8 @@ pub struct WalletOptions {
     pub key: KeySource,
     /// The secret that hashes a merchant's member numbers, if the key is not that merchant's own.
     pub member_secret: Option<MemberSecret>,
-    /// The secret that opens a shop's delivery addresses, if the key is not that merchant's own.
+    /// The secret that decrypts a shop's delivery addresses. It is needed if the wallet's key is
+    /// not the merchant's own.
     pub address_secret: Option<AddressSecret>,
     /// The directory for the file with the cart and the wish list.
     pub cart_directory: PathBuf,
@@ -132,7 +133,7 @@ impl Wallet {
         self.server.site.service.get_or_init(|| service);
     }
 
-    /// Returns the link that opens the wallet once.
+    /// Returns the single-use URL that starts the wallet's session in a browser.
     pub fn link(&self) -> String {
         format!(
             "http://{}/open?key={}",

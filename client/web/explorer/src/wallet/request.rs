@@ -76,7 +76,8 @@ pub(super) fn create(visit: &Visit<'_>, payee: AccountId, form: &Params) -> Resu
     )))
 }
 
-/// Returns the state of a request. It is paid once a proven transfer has its asset, amount and reference.
+/// Returns a badge that shows whether a payment request has been paid. It counts as paid once a
+/// transfer with the same asset, amount and reference is found and its proof verified.
 async fn payment_status_badge(
     visit: &Visit<'_>,
     payee: AccountId,

@@ -16,7 +16,7 @@ use crate::site::Visit;
 /// The number of months in the vesting chart.
 const VESTING_CHART_MONTHS: u32 = 120;
 
-/// Starts one of the pages about WMALL.
+/// Creates the base document for a page about the WMALL token. The caller adds the sections.
 pub(crate) fn equity_page(title: impl Into<String>) -> Document {
     let tabs = [
         ("Overview", "/equity"),

@@ -119,7 +119,8 @@ async fn merge_vouchers(
     Ok(())
 }
 
-/// Returns the blocks of three sections: issued and redeemed, outstanding, and members.
+/// Builds the content of a merchant's three chart sections: points issued and redeemed, points
+/// outstanding, and active and returning members.
 pub(crate) async fn charts(
     visit: &Visit<'_>,
     program: &Program,

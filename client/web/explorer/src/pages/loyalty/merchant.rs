@@ -179,7 +179,8 @@ fn state_badge(statement: &Statement) -> Cell {
     }
 }
 
-/// Returns the table of a period's movements, between its opening and closing balance.
+/// Returns the table for one settlement period of a merchant's deposit: the opening balance, a row
+/// for each kind of credit or debit, the closing balance, and the net of trades and fees.
 fn period_table(period: &Period) -> Block {
     let total =
         |item: &str, units: i128| [Cell::text(word(item)), cells::none(), cells::point(units)];
@@ -397,7 +398,11 @@ pub(crate) async fn statement(
     .section("Movements of the points", [points]))
 }
 
-/// Returns a statement's movements of points. Arbiters, and chains before protocol 4, get an empty table.
+/// Returns a table of how the merchant's outstanding points changed in a statement's period, with
+/// their value and the deposit that they require.
+///
+/// The table is empty before protocol 4, and for callers that may not see the merchant's account,
+/// such as arbiters.
 async fn points_movements(
     visit: &Visit<'_>,
     merchant: &AccountId,

@@ -1,4 +1,4 @@
-//! A merchant's console.
+//! The pages on which a merchant manages its loyalty points.
 
 mod charts;
 pub(super) mod merchant;

@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::language::tr;
 use crate::site::Visit;
 
-/// Starts a page for buyers.
+/// Creates the base document for a mall page that buyers use. The caller adds the sections.
 pub(crate) fn buyer_page(visit: &Visit<'_>, title: impl Into<String>) -> Document {
     let is_merchant = |account: &&AccountId| {
         visit
@@ -54,7 +54,8 @@ pub(super) fn shop_path(merchant: &AccountId) -> String {
     format!("/shops/{}", merchant.address())
 }
 
-/// Starts a page of a shop's console, if the caller may see it.
+/// Creates the base document for one of a shop's management pages. Fails if the visitor may not see
+/// them.
 pub(super) fn console_page(
     visit: &Visit<'_>,
     merchant: &AccountId,
@@ -117,7 +118,8 @@ pub(super) fn rating_cell(ratings: Ratings) -> Cell {
     Cell::new(text, json!(ratings))
 }
 
-/// Returns the first member that the caller is, or works for.
+/// Returns the first consortium member among the accounts that the visitor owns or works for as
+/// staff.
 pub(super) fn viewer_member(visit: &Visit<'_>) -> Option<AccountId> {
     visit
         .viewer

@@ -90,7 +90,8 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
     ))
 }
 
-/// Returns the last week's changes of an account's orders.
+/// Returns a table of the state changes that an account's orders went through in the last seven
+/// days.
 pub(crate) async fn recent_changes_table(visit: &Visit<'_>, account: AccountId) -> Result<Block> {
     let since_ms = wmall_runtime::clock::now_ms().saturating_sub(7 * wmall_ledger::DAY_MS);
     let all: Vec<OrderNotice> = visit

@@ -15,7 +15,8 @@ use super::fields::{file, number, text};
 use crate::error::{Result, invalid};
 use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 
-/// The names of a ballot's fields.
+/// The names of the election form's fields. Each field selects one candidate, and there is one for
+/// each possible seat.
 const CANDIDATE_FIELDS: [&str; gov::MAX_SEATS] = [
     "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9", "c10", "c11", "c12", "c13", "c14", "c15",
     "c16", "c17", "c18", "c19", "c20", "c21",
@@ -151,6 +152,7 @@ pub(super) async fn lock_wmall(form: &mut Dialog<'_>) -> FormResult {
     ))
 }
 
+/// Serves the form on which a member votes for candidates in the association's election.
 pub(super) async fn elect(form: &mut Dialog<'_>) -> FormResult {
     let all = form
         .chain
@@ -202,6 +204,7 @@ pub(super) async fn stand_for_election(form: &mut Dialog<'_>) -> FormResult {
     Ok(Intent::Act(gov::Act::Stand(node).body()))
 }
 
+/// Serves the form with which a candidate withdraws from the election and gives up its seat.
 pub(super) async fn retire(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Retire",

@@ -35,7 +35,8 @@ pub(super) fn reference() -> Field {
         .hint("An order or receipt number. Each counts once.")
 }
 
-/// The fields for [`file_options`].
+/// Returns the form fields that describe an uploaded file's format. [`file_options`] parses their
+/// submitted values.
 pub(super) fn file_format_fields() -> [Field; 3] {
     let marks = [
         ("", "Detect"),

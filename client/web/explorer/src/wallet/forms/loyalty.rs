@@ -189,6 +189,7 @@ pub(super) async fn redeem(form: &mut Dialog<'_>) -> FormResult {
     ))
 }
 
+/// Serves the form that asks a gateway to pay out POINT as money.
 pub(super) async fn withdraw(form: &mut Dialog<'_>) -> FormResult {
     let code =
         "The code that the gateway gave you for this withdrawal. Each withdrawal needs a new one.";
@@ -305,6 +306,7 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> FormResult {
     till_entry_intent(merchant, reference, Change::Reverse { sale, units })
 }
 
+/// Serves the form with which a merchant offers to link a member number to a customer's wallet.
 pub(super) async fn offer_link(form: &mut Dialog<'_>) -> FormResult {
     let program @ Program { merchant, .. } = selected_program(form).await?;
     let about = "The customer then chooses \"Link membership\" in the wallet, and gets the number's points.";
@@ -538,6 +540,7 @@ pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> FormResult {
     ))
 }
 
+/// Serves the form with which a merchant disputes a settlement statement.
 pub(super) async fn dispute(form: &mut Dialog<'_>) -> FormResult {
     let merchant = selected_merchant(form)?;
     let fields = [number("period", "Statement"), text("reason", "Reason")];
@@ -557,6 +560,7 @@ pub(super) async fn dispute(form: &mut Dialog<'_>) -> FormResult {
     ))
 }
 
+/// Serves the form on which an arbiter rules on a disputed settlement statement.
 pub(super) async fn rule(form: &mut Dialog<'_>) -> FormResult {
     form.visit.require_audience(Audience::Governance)?;
     let merchant = form.hidden("merchant")?;

@@ -233,7 +233,8 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
     Ok(Intent::Order(order.action().body(), rest))
 }
 
-/// Serves the form of an order step that needs no input.
+/// Serves a form without fields, on which the user only confirms a change to an order, such as
+/// withdrawing a return.
 async fn confirm_order_step(
     form: &mut Dialog<'_>,
     step: mall::Step,
@@ -485,6 +486,7 @@ pub(super) async fn refund_order(form: &mut Dialog<'_>) -> FormResult {
     .await
 }
 
+/// Serves the form with which a buyer withdraws a return and keeps the goods.
 pub(super) async fn keep_goods(form: &mut Dialog<'_>) -> FormResult {
     confirm_order_step(
         form,

@@ -162,6 +162,7 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
     mall_intent(Act::SetPolicy { merchant, policy })
 }
 
+/// Serves the form that sets whether a SKU is a service, which needs no delivery.
 pub(super) async fn mark_service(form: &mut Dialog<'_>) -> FormResult {
     let merchant = form.hidden("merchant")?;
     let kind = Field::select(

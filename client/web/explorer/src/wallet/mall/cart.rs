@@ -25,7 +25,8 @@ pub(crate) struct CartLine {
     /// The product's name when it was added.
     pub(crate) name: String,
     pub(crate) referrer: Option<AccountId>,
-    /// A random value that makes the reference of an order for this line unique.
+    /// A random value that goes into the order's reference. Without it, a later purchase of the
+    /// same goods would look like a repeat of this order.
     pub(crate) nonce: String,
 }
 
@@ -40,7 +41,7 @@ pub(crate) struct SentOrder {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Cart {
     pub(crate) lines: Vec<CartLine>,
-    /// Product ids.
+    /// The ids of the products on the wish list.
     pub(crate) wishes: Vec<u32>,
     pub(crate) sent: Vec<SentOrder>,
 }

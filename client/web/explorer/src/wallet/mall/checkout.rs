@@ -24,7 +24,8 @@ pub(crate) struct Checkout {
 }
 
 impl Checkout {
-    /// Records the order in the cart's file, and stores the address, which must be durable before the order cites it.
+    /// Runs before the order is sent. Records the order in the cart's file and stores the delivery
+    /// address, which must be durable before the order refers to it.
     pub(crate) async fn begin(&self, site: &Site, key: &KeyFile) -> Result<()> {
         let merchant_of = |lines: &[CartLine]| lines.first().map(|line| line.merchant);
         self.carts.update_cart(&self.buyer, |cart| {
@@ -58,9 +59,9 @@ impl Checkout {
         })
     }
 
-    /// Updates the cart once it is known whether the order was placed, and deletes the address from
-    /// the store if it was not. A failure to write the cart is ignored, because `Carts::current`
-    /// asks the chain for the outcome later.
+    /// Updates the cart once it is known whether the order was placed, and deletes the delivery
+    /// address from the store if it was not. A failure to write the cart is ignored, because
+    /// `load_and_reconcile` asks the chain for the outcome later.
     pub(crate) async fn finish(&self, site: &Site, is_placed: bool) {
         drop(
             self.carts

@@ -40,7 +40,8 @@ pub(crate) fn check_rows(bad: &BadRows) -> Result<()> {
     })
 }
 
-/// Returns the review's facts about how a file was parsed. Fails if the file has bad rows.
+/// Describes how an uploaded file was parsed, as labelled values for the confirmation page. Fails
+/// if the file has bad rows.
 pub(crate) fn parsing_facts(found: &Findings, ignored: &[String]) -> Result<Facts> {
     check_rows(&found.bad_rows)?;
     let lists = [

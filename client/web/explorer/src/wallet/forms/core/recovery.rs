@@ -51,6 +51,7 @@ pub(in crate::wallet::forms) async fn recover_account(form: &mut Dialog<'_>) -> 
     ))
 }
 
+/// Serves the form that cancels all recovery requests to replace the account's key.
 pub(in crate::wallet::forms) async fn keep_my_key(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Keep my key",
