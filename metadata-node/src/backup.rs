@@ -146,7 +146,8 @@ pub(crate) fn snapshot_files(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
 
 /// Interval between scans of the backup directory.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// After verifying a backup, the next verification waits this many times as long as that one took.
+/// The pause between two backup verifications, as a multiple of the time that the previous
+/// verification took.
 const VERIFY_PAUSE_FACTOR: u32 = 20;
 
 /// Writes backups on schedule until aborted. In between, scans the backup directory and verifies existing

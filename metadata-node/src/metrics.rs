@@ -56,7 +56,8 @@ pub(crate) struct ClusterMetrics {
     backup: Gauge,
     clocks: GaugeVec,
     mirrors: GaugeVec,
-    /// `moving` and `alarm` keep the first release's deprecated metric names.
+    /// The gauges `moving` and `alarm` are exported under deprecated metric names, for
+    /// compatibility with the first release.
     moving: IntGauge,
     alarm: Gauge,
 }

@@ -49,9 +49,11 @@ const ELECTION_MIN_MS: u64 = 1_200;
 const ELECTION_MAX_MS: u64 = 2_400;
 /// Maximum number of snapshot bytes per message.
 const SNAPSHOT_PART_BYTES: u64 = 2 << 20;
-/// Disks count as having vanished together if they go down within `down_after / TOGETHER_DIVISOR` of each other, or
-/// within `MIN_SIMULTANEOUS_FAILURE_WINDOW_MS` if that is longer. Heartbeats and planning rounds are each a second apart, so
-/// simultaneous failures can be detected that far apart.
+/// Disk failures count as simultaneous if they fall within one time window. The window is the
+/// `down_after` setting divided by this number, but at least `MIN_SIMULTANEOUS_FAILURE_WINDOW_MS`.
+///
+/// The minimum is needed because heartbeats and planning rounds are each a second apart, so disks
+/// that fail together may be noticed at different times.
 const SIMULTANEOUS_FAILURE_WINDOW_DIVISOR: u64 = 10;
 const MIN_SIMULTANEOUS_FAILURE_WINDOW_MS: u64 = 2_500;
 

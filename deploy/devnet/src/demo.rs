@@ -34,8 +34,8 @@ struct UploadedFile {
     id: FileId,
 }
 
-/// Runs the demo in `folder`, and deletes that directory afterwards if it was empty. If the cluster fails to start, the
-/// directory is kept for its logs.
+/// Runs the demo in `folder`. If that directory was empty or absent before the demo, it is deleted
+/// afterwards. If the cluster fails to start, the directory is kept for its logs.
 pub async fn run(
     folder: &Path,
     binary: &Path,

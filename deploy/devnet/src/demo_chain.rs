@@ -128,7 +128,8 @@ pub(crate) async fn run_steps(
     .await?;
 
     let ms = begun.elapsed().as_millis();
-    // A starting validator adopts the archive's history before it turns to its peers.
+    // A starting validator first fetches missing blocks from the archive, and only then asks its
+    // peers.
     let archived = Some(restarted.height_from_archive).filter(|height| *height > 0);
     let archived = archived
         .ok_or_else(|| failed("the restarted validator recovered no blocks from the archive"))?;

@@ -1,4 +1,5 @@
-//! Starts a devnet's explorer with the operator as its auditor and a mailbox, and publishes its URL.
+//! Starts a devnet's block explorer and publishes its URL. The explorer gets a mailbox bucket, and
+//! the operator's account is its auditor.
 
 use wmall_chain_api::KeyFile;
 use wmall_proto::lifecycle::{Action, LifecycleRule, RuleFilter, Selection};
@@ -12,7 +13,8 @@ use crate::state::NodeEntry;
 pub(crate) const URL_FILE: &str = "explorer.url";
 const MAILBOX_BUCKET: &str = "mailbox";
 
-/// Returns the options of `wmall explorer run`, or none for another kind of node.
+/// Returns the command-line options for `wmall explorer run`. The list is empty if `node` is not an
+/// explorer.
 pub(crate) fn command_line_options(layout: &Layout, node: &NodeEntry) -> Vec<String> {
     if node.kind != NodeKind::Explorer {
         return Vec::new();

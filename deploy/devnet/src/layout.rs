@@ -112,7 +112,8 @@ impl Layout {
         self.root.join("channels").join(format!("{name}.toml"))
     }
 
-    /// Whether the devnet has a restricted chain, TLS and one directory per party.
+    /// Whether the devnet was created with `devnet up --production`. Such a devnet restricts access
+    /// to its chain, uses TLS, and gives each party, such as a merchant, its own directory.
     pub fn is_production(&self) -> bool {
         self.root.join("rpc/tokens").exists()
     }

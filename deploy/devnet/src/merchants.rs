@@ -91,7 +91,8 @@ pub(crate) async fn execute_action(
     require_success(chain.act(key, body).await.map_err(failed)?)
 }
 
-/// Executes a decision of a council that has one key.
+/// Signs `body` with the council's only key, and sends the transaction in the nonce lane `lane`.
+/// Returns an error unless the transaction succeeds.
 pub(crate) async fn execute_council_decision(
     chain: &ChainClient,
     council: &KeyFile,

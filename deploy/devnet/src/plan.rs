@@ -27,8 +27,8 @@ pub struct UpOptions {
     pub zones: Option<u32>,
     /// Settings that the nodes share.
     pub settings: Settings,
-    /// Schemes of the pools to create. If empty, creates `3x` given at least three data nodes, and also
-    /// `rs-4-2` given at least six.
+    /// Redundancy schemes of the pools to create. If the list is empty, a devnet with at least
+    /// three data nodes gets the pool `3x`, and a devnet with at least six also gets `rs-4-2`.
     pub schemes: Vec<Scheme>,
     /// Base-2 logarithm of the number of placement groups per pool.
     pub pg_bits: u8,

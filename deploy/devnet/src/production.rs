@@ -33,7 +33,8 @@ fn add_token(root: &Path, name: &str, role: TokenRole, file: &Path) -> Result<()
     )
 }
 
-/// Writes the validators' certificate and the operators' tokens, which makes the directory a production devnet.
+/// Writes the validators' TLS certificate and the operators' RPC tokens. `Layout::is_production`
+/// recognises a production devnet by the presence of these tokens.
 pub(crate) fn write_rpc_credentials(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError> {
     let directory = root.join("rpc");
     crate::layout::require_unused([directory.clone(), root.join("parties")])?;

@@ -19,7 +19,8 @@ const TOP_MARGIN: f64 = 16.0;
 pub struct FileFacts<'a> {
     /// The file, with one page of its chunk ids.
     pub file: &'a FilePage,
-    /// Details of those chunks in the same order, or `None` where they are unknown.
+    /// Details of each chunk on this page, in the order of the chunk ids. An entry is `None` if the
+    /// chunk's details are unknown.
     pub chunks: &'a [Option<ChunkView>],
 }
 

@@ -88,7 +88,8 @@ impl Head<'_> {
     }
 }
 
-/// One point of the chart of the completeness ratio.
+/// One point on the chart of the completeness ratio, which is the space needed for full redundancy
+/// divided by the usable capacity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
     /// Time of the sample, in milliseconds since the Unix epoch.

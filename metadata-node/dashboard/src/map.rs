@@ -12,7 +12,7 @@ use crate::{render, word};
 
 /// With more nodes or zones than this, their names appear only as tooltips.
 const MAX_LABELS: usize = 14;
-/// The width of a bar in pixels, unless the map is dense.
+/// The width of a disk's bar in pixels. Bars are narrower on a map with many disks.
 const BAR_WIDTH: usize = 14;
 /// The width in pixels that the bars of all disks share. With many disks, each bar is narrowed to
 /// fit, down to 2 pixels.

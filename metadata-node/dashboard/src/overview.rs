@@ -26,7 +26,7 @@ pub struct Overview<'a> {
     pub head: Head<'a>,
     /// Samples of the last 90 days, oldest first.
     pub samples: &'a [Sample],
-    /// Readings of the last hour, oldest first.
+    /// Readings of the traffic counters during the last hour, oldest first.
     pub traffic: &'a [Traffic],
     /// Recent events, newest first.
     pub events: &'a [Event],
@@ -58,7 +58,7 @@ struct Sections<'a> {
     head: Head<'a>,
     verdict: (StatusStyle, String),
     recovery: String,
-    /// Each grade's name, icon and number of chunks.
+    /// The name and icon of each redundancy grade, and the number of chunks that have that grade.
     grades: Vec<(&'static str, &'static str, u64)>,
     cards: String,
     chain: Option<ChainSection>,
@@ -223,7 +223,8 @@ impl FirstPage<'_> {
         paragraph(&slots) + &table(&tables::jobs(&JobProgress::all(self.survey)), None)
     }
 
-    /// Renders the sections that are updated live. The first five make up the first screen.
+    /// Renders the sections that are updated live. The first five sections are the ones that a user
+    /// sees without scrolling.
     pub fn sections(&self) -> String {
         let Survey { status, work, .. } = self.survey;
         let found = self.survey.findings(self.other_findings);

@@ -12,9 +12,10 @@ use wmall_proto::insight::{ChunkKeepReason, KeptChunks};
 pub enum ByteKind {
     /// One copy of the chunks of current objects and pinned files.
     Live,
-    /// The further copies and the parity of those chunks.
+    /// The extra replicas and parity shards of the chunks of current objects and pinned files.
     Redundancy,
-    /// Noncurrent versions. This and the following kinds include their redundancy.
+    /// Noncurrent versions of objects. The bytes of this kind, and of all kinds below, include
+    /// replicas and parity.
     OldVersions,
     /// Removed objects in their undelete period.
     Removed,
@@ -22,11 +23,13 @@ pub enum ByteKind {
     Staged,
     /// Chunks without a reference, in their grace period.
     AwaitingDeletion,
-    /// Pieces that the metadata does not list: of uploads in flight, of deleted chunks, and of slots that have moved.
+    /// Pieces that are on a disk but not listed in the metadata. They belong to uploads in
+    /// progress, to deleted chunks, or to slots that have moved to another disk.
     Unlisted,
     /// Deleted pieces in segment files.
     AwaitingCompaction,
-    /// Pieces of the kinds above that no responding disk has. The number of bytes is negative.
+    /// Pieces that are counted under another kind, but that no responding disk stores. The number
+    /// of bytes is negative, so that the total matches what the disks report.
     Missing,
 }
 
@@ -61,7 +64,8 @@ pub struct ByteAccount {
 pub struct DiskSpaceFigures<'a> {
     pub pools: &'a [(PoolId, PoolNeed)],
     pub kept: &'a KeptChunks,
-    /// The bytes of pieces, and of dead records, that the responding disks report.
+    /// Total size of the stored pieces, as reported by the responding disks. `dead_bytes` is their
+    /// total for deleted pieces that await compaction.
     pub piece_bytes: u64,
     pub dead_bytes: u64,
     pub condemned_grace_ms: u64,

@@ -11,7 +11,8 @@ pub use crate::remedies::Remedy;
 use crate::remedies::remedies;
 use crate::survey::Survey;
 
-/// A failed health check, and its place among the others.
+/// A failed health check, together with its cause, the components that it affects, and its
+/// remedies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Diagnosed {
     #[serde(flatten)]

@@ -48,7 +48,7 @@ pub struct Inventory {
     pub now_ms: u64,
     pub disks: BTreeMap<DiskId, DiskSpace>,
     pub pools: Vec<PoolFacts>,
-    /// The growth of the whole cluster, from which all dates are derived.
+    /// The growth trend of the whole cluster. All forecast dates are derived from this trend.
     pub trend: Option<Trend>,
 }
 

@@ -39,18 +39,21 @@ pub struct Transfers {
     pub weights: BTreeSet<(u64, u32)>,
 }
 
-/// The cluster once a plan is carried out, and its freed space is compacted.
+/// The predicted capacity and usage of the cluster after a plan is carried out. Assumes that
+/// compaction has reclaimed the space that the plan frees.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlanOutcome {
     #[serde(flatten)]
     pub whole: PlannedCapacity,
     #[serde(flatten)]
     pub parts: Parts,
-    /// Null if the cluster runs an earlier release.
+    /// The data that the plan would copy or lose. Null if the cluster runs an earlier release that
+    /// does not report it.
     pub transfers: Option<Transfers>,
 }
 
-/// The move of a bucket, as measured in the metadata.
+/// A planned move of a bucket to another pool, with the size of the affected data according to the
+/// metadata.
 pub struct MeasuredMove {
     pub from: PoolId,
     pub to: PoolName,
@@ -115,7 +118,7 @@ pub fn check(scenario: &Scenario) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// Returns the bytes in each disk's slots.
+/// Returns, for each disk, the total size in bytes of the placement group slots assigned to it.
 fn bytes_by_disk(snapshot: &Snapshot) -> BTreeMap<DiskId, u64> {
     let mut all = BTreeMap::new();
     for group in &snapshot.groups {

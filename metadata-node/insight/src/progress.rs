@@ -13,7 +13,7 @@ use crate::{tr, words};
 /// The window over which the repair rate is averaged, in milliseconds.
 const RATE_WINDOW_MS: u64 = 120_000;
 
-/// The way back to full redundancy.
+/// The cluster's progress towards restoring full redundancy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(tag = "state", rename_all = "snake_case")]
 #[schemars(rename = "RedundancyRecovery")]
@@ -30,7 +30,7 @@ pub enum Recovery {
         /// Milliseconds until full redundancy at the recent rate. Null until a rate is measured.
         eta_ms: Option<u64>,
     },
-    /// The cluster cannot get there without an operator.
+    /// Full redundancy cannot be restored until an operator intervenes.
     Blocked,
 }
 
@@ -121,7 +121,7 @@ impl Recovery {
 pub struct JobProgress {
     #[serde(flatten)]
     pub view: JobView,
-    /// Why a job in the state `running` cannot finish now, if it cannot.
+    /// The reason why a job in the state `running` is stalled. Null if the job is not stalled.
     pub stalled: Option<String>,
 }
 
@@ -201,11 +201,12 @@ impl JobProgress {
 /// A mirror that reports to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct MirrorLag {
-    /// Its source and destination.
+    /// The mirror's name, which consists of its source and destination.
     pub name: String,
-    /// The age of the oldest change that it may lack, in milliseconds.
+    /// The age of the oldest change that the mirror may not have copied yet, in milliseconds.
     pub lag_ms: u64,
-    /// The lag beyond which it is behind, in milliseconds.
+    /// The largest acceptable lag, in milliseconds. A mirror with a larger lag is reported as
+    /// behind.
     pub max_lag_ms: u64,
 }
 

@@ -12,7 +12,8 @@ use crate::{tr, words};
 
 const DEFAULT_HORIZON_MS: u64 = 90 * DAY_MS;
 
-/// The data nodes that keep the completeness ratio below 0.70.
+/// The data nodes to add so that the completeness ratio (needed space divided by usable capacity)
+/// stays below 0.70.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "NodesToAdd")]
 pub struct Purchase {

@@ -96,7 +96,8 @@ fn undrain_remedies(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remed
         .collect()
 }
 
-/// Whether repair would find too few nodes if the unresponsive ones stayed away.
+/// Whether too few nodes would remain for some pool's redundancy scheme if the unresponsive nodes
+/// never came back.
 pub(crate) fn would_lack_nodes(survey: &Survey) -> bool {
     has_too_few_nodes(survey, is_in_service)
 }

@@ -66,7 +66,8 @@ impl FromStr for BucketMove {
     }
 }
 
-/// `BYTES@POOL`: the content that a pool gains each day. Without a pool, the largest one grows.
+/// An assumed growth rate, written `BYTES@POOL`: the bytes of content that the pool gains each day.
+/// If no pool is named, the rate applies to the largest pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Growth {
     pub per_day: u64,
@@ -166,7 +167,8 @@ impl Scenario {
                     .lose_zones
                     .push(ZoneName::from_str(value).map_err(|why| why.to_string())?),
                 "move" => self.moves.push(value.parse()?),
-                // The comma in `1,5T` does not separate two rates.
+                // A rate without a pool is parsed from the whole field, so that `1,5T` is not taken
+                // for the two rates `1` and `5T`.
                 "grow" if !value.contains('@') => self.grow.push(text.parse()?),
                 "grow" => self.grow.push(value.parse()?),
                 "until" => self.until = Some(text.parse()?),

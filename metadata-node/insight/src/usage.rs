@@ -17,18 +17,23 @@ use crate::purchase::Purchase;
 const ALARM_FILL_RATIO: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
 const WRITES_STOP_FILL_RATIO: f64 = CapacityLevel::WRITES_STOP_PPM as f64 / 1e6;
 
-/// How full something is. A pool counts bytes of content; a zone or a disk counts disk space.
+/// How full a pool, zone or disk is. For a pool, the sizes are bytes of content. For a zone or a
+/// disk, they are bytes of disk space.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Fill {
     /// Bytes in use.
     pub used_bytes: u64,
-    /// Bytes that can still be written. Pools share their disks, so their figures do not add up.
+    /// Bytes that can still be written. Pools share the same disks, so the values of several pools
+    /// must not be added together.
     pub writable_bytes: u64,
-    /// The fill level in millionths. For a pool: all pools' disk space, divided by what this pool can use.
+    /// The fill level in millionths. For a pool, this is the disk space that all pools take
+    /// together, divided by the disk space that this pool can use.
     pub ratio_ppm: u64,
     /// Median growth in bytes per day. Null until there are enough samples.
     pub growth_per_day: Option<i64>,
-    /// When the level reaches 0.70, in milliseconds since the Unix epoch: now if it has, and null if that is not in sight.
+    /// The time at which the fill level is expected to reach the alarm threshold of 0.70, in
+    /// milliseconds since the Unix epoch. This is the current time if the threshold is already
+    /// reached, and null if no date can be forecast.
     pub alarm_ms: Option<u64>,
 }
 
@@ -37,7 +42,7 @@ pub struct Fill {
 pub struct PoolUsage {
     /// Name of the pool.
     pub name: PoolName,
-    /// Its redundancy scheme.
+    /// The pool's redundancy scheme.
     pub scheme: Scheme,
     #[serde(flatten)]
     pub fill: Fill,
@@ -55,13 +60,14 @@ pub struct ZoneUsage {
 /// The usage of a disk.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct DiskUsage {
-    /// The zone of its node.
+    /// The zone of the disk's node.
     pub zone: ZoneName,
-    /// Its node.
+    /// The data node that has the disk.
     pub node: NodeName,
-    /// Its name on the node.
+    /// The disk's name on its node.
     pub name: String,
-    /// Whether it counts as capacity: it has slots, and is neither down, draining nor quarantined.
+    /// Whether the disk counts towards capacity: it has slots, and is neither down, draining nor
+    /// quarantined.
     pub in_service: bool,
     #[serde(flatten)]
     pub fill: Fill,
@@ -81,14 +87,14 @@ pub enum RuleEffect {
     Prune,
 }
 
-/// A lifecycle rule in short.
+/// A summary of a lifecycle rule.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RuleSummary {
-    /// The first 64 characters of its prefix.
+    /// The first 64 characters of the object name prefix that the rule matches.
     pub prefix: String,
-    /// What it does.
+    /// What the rule does to matching objects.
     pub effect: RuleEffect,
-    /// The age at which it acts, in milliseconds.
+    /// The age at which the rule acts on an object, in milliseconds.
     pub after_ms: u64,
 }
 
@@ -114,21 +120,22 @@ impl From<&LifecycleRule> for RuleSummary {
 pub struct BucketUsage {
     /// Name of the bucket.
     pub name: BucketName,
-    /// The pool of its new objects.
+    /// The pool in which the bucket's new objects are stored.
     pub pool: String,
     /// Number of current objects.
     pub objects: u64,
-    /// Bytes that count towards its quota.
+    /// Bytes that count towards the bucket's quota.
     pub used_bytes: u64,
-    /// Its quotas, retention and undelete period.
+    /// The bucket's quotas, retention and undelete period.
     pub rules: BucketRules,
-    /// Whether it keeps old versions.
+    /// Whether the bucket keeps old versions of objects.
     pub is_versioned: bool,
-    /// Its enabled lifecycle rules. `wmall bucket lifecycle ls` has their filters.
+    /// The bucket's enabled lifecycle rules. `wmall bucket lifecycle ls` shows their filters.
     pub lifecycle: Vec<RuleSummary>,
     /// Median growth in bytes per day. Null until there are enough samples.
     pub growth_per_day: Option<i64>,
-    /// The lag of its slowest mirror in milliseconds. Null if no mirror reports.
+    /// The lag of the bucket's slowest mirror in milliseconds. Null if no mirror reports on this
+    /// bucket.
     pub mirror_lag_ms: Option<u64>,
 }
 
@@ -149,16 +156,16 @@ impl BucketUsage {
     }
 }
 
-/// How full the parts of a cluster are.
+/// How full each pool, zone and disk of a cluster is, with advice on adding nodes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Parts {
-    /// Each pool.
+    /// The usage of each pool.
     pub pools: Vec<PoolUsage>,
-    /// Each zone.
+    /// The usage of each zone.
     pub zones: Vec<ZoneUsage>,
-    /// Each disk.
+    /// The usage of each disk.
     pub disks: Vec<DiskUsage>,
-    /// The nodes to add.
+    /// The data nodes to add so that the cluster stays below the capacity alarm.
     pub to_add: Option<Purchase>,
 }
 
@@ -167,9 +174,10 @@ pub struct Parts {
 pub struct Usage {
     #[serde(flatten)]
     pub parts: Parts,
-    /// What the responding disks hold. Empty while the leader is still counting.
+    /// The used space of the responding disks, broken down by kind of data. Empty until the leader
+    /// has finished counting.
     pub accounts: Vec<ByteAccount>,
-    /// The 256 largest buckets. Empty except for an operator.
+    /// The 256 largest buckets. Empty unless the caller is an operator.
     pub buckets: Vec<BucketUsage>,
 }
 

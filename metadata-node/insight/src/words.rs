@@ -51,7 +51,7 @@ pub fn span(ms: u64) -> String {
     Vec::from_iter(english.split(' ').map(word)).join(" ")
 }
 
-/// Formats the day of a time, in UTC.
+/// Formats a Unix time in milliseconds as a UTC date, without the time of day.
 pub fn day(ms: u64) -> String {
     at(ms).chars().take(10).collect()
 }

@@ -17,19 +17,20 @@ const MAX_HEIGHT_RANGES: usize = 20;
 pub struct Activity {
     /// The end of the measured interval, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// Read by clients.
+    /// Bytes per second that clients read.
     pub read: u64,
-    /// Sent by clients, without the copies that data nodes relay.
+    /// Bytes per second that clients sent, without the copies that data nodes relay.
     pub written: u64,
-    /// Stored by repairs, drains and rebalancing.
+    /// Bytes per second that repairs, drains and rebalancing stored.
     pub repaired: u64,
-    /// Verified by scrubs.
+    /// Bytes per second that scrubs verified.
     pub scrubbed: u64,
-    /// Growth of the distinct chunks, net of deletions.
+    /// Bytes per second by which the total size of the distinct chunks grew, after subtracting
+    /// deletions.
     pub added: u64,
-    /// Clients' reads and writes of metadata at the leader.
+    /// Number of metadata reads and writes per second that the leader handled for clients.
     pub requests_per_second: f64,
-    /// Their mean duration.
+    /// The mean duration of a client's metadata request, in milliseconds.
     pub request_ms: f64,
     /// The write latency of the slowest disk.
     pub slowest_disk_ms: u64,
@@ -67,18 +68,20 @@ impl Activity {
     }
 }
 
-/// The objects of one bucket that have a chunk in danger, or worse.
+/// A summary of one bucket's endangered objects. An object is endangered if one of its chunks has
+/// the redundancy grade `danger` or a worse grade.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Endangered {
-    /// Null for the files without a name.
+    /// The bucket's name. Null in the entry that summarises the files without a name.
     pub bucket: Option<BucketName>,
-    /// The worst grade among them.
+    /// The worst redundancy grade among the endangered objects.
     pub grade: Grade,
     /// Number of objects and versions.
     pub objects: u64,
-    /// Their size in bytes.
+    /// Total size of the endangered objects in bytes.
     pub bytes: u64,
-    /// The first and last height of each run of archived blocks among them. The twentieth run covers all later ones.
+    /// The ranges of archived chain blocks that the endangered objects contain, each as its first
+    /// and last height. There are at most 20 ranges; any further ranges are merged into the last.
     pub heights: Vec<(u64, u64)>,
 }
 
@@ -142,17 +145,17 @@ impl EndangeredTally {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Work {
-    /// The last hour under this leader, oldest first.
+    /// The load measurements that the current leader took during the last hour, oldest first.
     pub activity: Vec<Activity>,
-    /// The estimated size of the pieces that readable chunks lack.
+    /// The estimated total size of the missing pieces of chunks that are still readable.
     pub missing_bytes: u64,
     pub empty_pools: Vec<wmall_proto::PoolId>,
     /// The disks that this or an earlier leader has recorded as down.
     pub down_disks: Vec<wmall_proto::DiskId>,
     /// How long a node is unresponsive before its data is rebuilt.
     pub repair_delay_ms: Option<u64>,
-    /// The unfinished jobs. Empty for a user.
+    /// The unfinished jobs. Empty if the caller is an ordinary user.
     pub jobs: Vec<JobView>,
-    /// Empty except for an operator.
+    /// The buckets that have endangered objects. Empty unless the caller is an operator.
     pub endangered: Vec<Endangered>,
 }

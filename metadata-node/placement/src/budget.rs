@@ -10,8 +10,9 @@ pub struct Budget {
     /// Maximum number of slots moving from one responsive disk, as in drains and rebalancing. Does not limit
     /// lost slots, which are rebuilt from many disks.
     pub from_disk: usize,
-    /// Maximum bytes moving to one disk, and from one responsive disk, for non-urgent moves. Lost slots are
-    /// limited only by their number. One slot counts for at most an eighth of this, whatever its size.
+    /// Maximum bytes that non-urgent moves may have in flight to one disk, and from one responsive
+    /// disk. However large a slot is, it counts as at most an eighth of this limit. Rebuilds of
+    /// lost slots are limited only by the number of slots, not by bytes.
     pub disk_bytes: u64,
     /// Maximum bytes moving to, or from, all disks of one responsive node, which share its network link.
     pub link_bytes: u64,
@@ -33,8 +34,9 @@ pub(crate) fn charged_bytes(bytes: u64, all: u64) -> u64 {
     bytes.min((all / 8).max(1))
 }
 
-/// Returns whether a slot of `bytes` fits in `part` of a budget of `all` bytes. A slot always fits if nothing
-/// is in flight.
+/// Returns whether a slot of size `bytes` may start moving. `all` is the whole byte budget, and
+/// `part` is how much of that budget this kind of move may use. A slot always fits if nothing is in
+/// flight.
 pub(crate) fn fits_in_budget(in_flight: u64, bytes: u64, part: u64, all: u64) -> bool {
     in_flight == 0 || in_flight.saturating_add(charged_bytes(bytes, all)) <= part
 }
@@ -63,7 +65,7 @@ impl BudgetShare {
         }
     }
 
-    /// Returns this share of a budget of `all`.
+    /// Returns how much of the total budget `all` a move with this share may use.
     pub(crate) fn portion_of(self, all: u64) -> u64 {
         match self {
             Self::Half => all.div_ceil(2),

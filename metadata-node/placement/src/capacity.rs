@@ -37,8 +37,8 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// Returns the bytes that pieces may take.
-    /// Internal and unstable.
+    /// Returns the disk's capacity for storing pieces: its maximum size minus the space reserved
+    /// for compaction. Internal and unstable.
     #[doc(hidden)]
     pub fn room(&self) -> u64 {
         self.max_bytes.saturating_sub(self.reserved_bytes)
@@ -112,8 +112,9 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     }
 }
 
-/// Like [`capacity`], but too few nodes for a scheme do not make the cluster look full: the ratio is then the fill
-/// level of the remaining disks. Internal and unstable.
+/// Computes the capacity report. Unlike [`capacity`], it does not report the cluster as full when
+/// there are too few nodes for a redundancy scheme. The ratio is then the fill level of the
+/// remaining disks. Internal and unstable.
 pub fn running_capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let mut report = capacity(disks, pools);
     if report.total_bytes == 0 {
@@ -131,8 +132,11 @@ pub fn usable_bytes(disks: &[DiskSpace], scheme: Scheme) -> u64 {
     UsableSpace::of(&counting, &[PoolNeed { scheme, bytes: 0 }]).total_bytes
 }
 
-/// Maps the two ratios to a capacity level. If a scheme does not fit on the nodes that are up, the level is
-/// at least `Danger`, but that alone does not stop writes, which can still reach a quorum.
+/// Returns the capacity level for the higher of two fill ratios: `overall` comes from the
+/// metadata's totals, and `held` from the disks' reports.
+///
+/// If too few nodes are up for a redundancy scheme, the level is at least `Danger`. That alone does
+/// not stop writes, because they can still reach a quorum.
 fn level_for_ratios(overall: u64, held: u64) -> CapacityLevel {
     if overall < CapacityReport::NO_ROOM_PPM {
         return CapacityLevel::of(overall.max(held));

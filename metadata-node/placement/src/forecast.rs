@@ -123,7 +123,8 @@ impl Trend {
         sums.fold(0.0, f64::max)
     }
 
-    /// Projects the trend from `needed_bytes`.
+    /// Forecasts when each capacity threshold will be reached, if the current usage of
+    /// `needed_bytes` keeps growing at this trend.
     pub fn forecast(&self, needed_bytes: u64, space: Space<'_>, now_ms: u64) -> Option<Forecast> {
         let report = space.report;
         let crossing = |ratio_ppm: u64| {
@@ -172,7 +173,8 @@ pub fn median_growth(samples: &[UsageSample]) -> Option<i64> {
 fn pairwise_growth_rates(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
     let window: Vec<&UsageSample> = samples.iter().filter(|s| s.at_ms >= since_ms).collect();
     let step = window.len().div_ceil(MAX_SAMPLES).max(1);
-    // Thin out from the end, so that the newest sample is included.
+    // Pick samples at regular steps starting from the end, so that the newest sample is always
+    // included.
     let mut picked: Vec<&UsageSample> = window.into_iter().rev().step_by(step).collect();
     picked.reverse();
 
@@ -488,7 +490,8 @@ mod tests {
             bytes: GIB,
             ..pools[0]
         }];
-        // 3 GiB out of 5 is below 0.7, so two more nodes are enough.
+        // Two more nodes bring the capacity to 5 GiB. The three copies take 3 GiB, which is below
+        // the warning ratio of 0.7.
         assert_eq!(count_nodes_to_add(&disks, &small, GIB), Some(2));
         assert_eq!(
             count_nodes_to_add(

@@ -8,7 +8,8 @@ use wmall_proto::pg::PgKey;
 
 use crate::halt::Halt;
 
-/// The reason a slot moves. For placement groups with the same margin, earlier variants are more urgent.
+/// The reason a slot moves. If two placement groups can survive the same number of further piece
+/// losses, the move whose reason is listed first here is more urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Reason {
     /// The slot's disk is unresponsive or has failed.

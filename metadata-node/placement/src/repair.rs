@@ -253,7 +253,8 @@ impl<'a> Planner<'a> {
             .filter(|&slot| slot != needed.slot)
             .filter_map(|slot| self.disk(group.slots[slot].disk).map(|f| &f.candidate))
             .collect();
-        // The source of another moving slot still holds pieces of the same chunks.
+        // Collect the nodes that this group's other slots are moving away from. Those nodes still
+        // hold pieces of the same chunks.
         let others_sources: BTreeSet<_> = (0..group.slots.len())
             .filter(|&slot| slot != needed.slot)
             .flat_map(|slot| &group.slots[slot].sources)

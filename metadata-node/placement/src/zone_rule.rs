@@ -43,7 +43,8 @@ impl ZoneRule {
         (0..row.len()).all(|i| self.allows(&row[..i], row[i]))
     }
 
-    /// Like `keeps`, with each disk given as a pair of node index and zone index.
+    /// Returns whether a complete replica set satisfies the zone rule. Unlike in `keeps`, each disk
+    /// is given as a pair of node index and zone index.
     pub fn keeps_places(&self, row: &[(usize, usize)]) -> bool {
         (0..row.len()).all(|i| self.allows_node_and_zone(row[..i].iter().copied(), row[i]))
     }

@@ -22,7 +22,8 @@ const MAX_SESSIONS: usize = 512;
 /// cannot exhaust the global limits.
 const MAX_PER_USER: usize = 8;
 
-/// The user and expiry time of each link, by its key, and of each session, by its cookie.
+/// The tables of sign-in links and of sessions. A link is looked up by its secret key, and a
+/// session by its cookie. Each entry holds the user and the expiry time.
 #[derive(Default)]
 struct SessionTables {
     links: HashMap<String, (Peer, Instant)>,
@@ -38,7 +39,8 @@ fn random_secret() -> String {
     to_hex(&wmall_runtime::random::bytes::<32>())
 }
 
-/// Evicts the oldest entry that matches `counts` if `most` or more entries match.
+/// Makes room for a new entry. If at least `most` entries belong to users for whom `counts` returns
+/// true, removes the oldest of those entries.
 fn evict_oldest_if_full(
     all: &mut HashMap<String, (Peer, Instant)>,
     most: usize,

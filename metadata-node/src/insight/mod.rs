@@ -84,7 +84,8 @@ impl InsightSource {
                 serde_json::to_string(&self.plan(scenario, may_see_buckets(role))?)
             }
             InsightQuery::History => {
-                // With all buckets, the records would not fit in a response.
+                // Limit the number of buckets, because history records that list every bucket would
+                // not fit in one response.
                 const MAX_BUCKETS: usize = 64;
                 let shown = if may_see_buckets(role) {
                     self.largest_buckets()
@@ -236,8 +237,9 @@ impl InsightSource {
             slots: slots_by_disk(&table.rows),
         });
 
-        // `ClusterSpace::now` lists the disks whose node is in the cluster map, ordered by id, but without
-        // their ids. Select the ids in the same way, so that the two lists can be zipped.
+        // `ClusterSpace::capture` lists the disks whose node is in the cluster map, ordered by id,
+        // but without their ids. Select the ids in the same way, so that the two lists can be
+        // zipped.
         let ids = topology
             .disks
             .keys()

@@ -21,7 +21,8 @@ struct Readings {
     /// The summed rates of the nodes that have responded in this round.
     round: Option<Activity>,
     rounds: VecDeque<Activity>,
-    /// The leader's counters now, and at the end of the last round.
+    /// The leader's current load counters. `last_load` holds their values at the end of the
+    /// previous probe round.
     load: LoadReading,
     last_load: Option<LoadReading>,
 }

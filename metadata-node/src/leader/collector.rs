@@ -152,7 +152,8 @@ impl Collector {
         // Expire nothing while deletion is on hold. Metadata restored from a backup may list an
         // object as deleted although a user undeleted it after the backup was taken.
         if !due.is_empty() && !counters.deletion_held {
-            // A bucket is removed in steps and stays due until the last one.
+            // Removing a bucket or a multipart upload can take several commands, so run another
+            // round at once if this batch contains either.
             more |= due.len() == MAX_EXPIRED_ITEMS
                 || due
                     .iter()
@@ -187,7 +188,8 @@ impl Collector {
                 .await?;
         }
 
-        // Advance the fence in steps of 1/24 of the grace period, to avoid a Raft entry in every round.
+        // Advance the upload fence only when it would move by more than 1/24 of the upload grace
+        // period. Otherwise every collection round would write a Raft entry.
         let before_ms = now.saturating_sub(self.graces.upload_ms);
         if before_ms
             > counters

@@ -58,7 +58,8 @@ impl GatewayReports {
         }
     }
 
-    /// Returns the status of the `known` gateways, as seen by a member that has been the leader for `led`.
+    /// Returns the status of each gateway in `known`. `led` is how long this node has been the
+    /// leader; reports older than that are ignored.
     pub(crate) fn statuses(&self, known: Vec<NodeName>, led: Duration) -> Vec<GatewayStatus> {
         let reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let status = |name: NodeName| {

@@ -18,7 +18,7 @@ use super::liveness::Liveness;
 use super::writes::count_groups_without_write_quorum;
 use crate::types::Raft;
 
-/// Timeout for a node to call the others.
+/// How long the leader waits for a node to measure its network links to the other nodes.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between two attempts to connect to the other members.
 const CONNECT_EVERY: Duration = Duration::from_millis(500);
@@ -124,7 +124,8 @@ impl LinkMonitor {
     /// Measures the links between `nodes` now.
     pub(crate) async fn measure(&self, nodes: &[Target]) -> NetworkStatus {
         let probes = nodes.iter().map(|from| {
-            // Followers have no use for connections to data nodes.
+            // Skip links from a metadata node to a data node, because a Raft follower does not
+            // otherwise need such connections.
             let is_used = |to: &&Target| {
                 *to != from && (from.role == Role::Data || to.role == Role::Metadata)
             };

@@ -48,7 +48,8 @@ struct LastHeartbeat {
 struct LivenessState {
     /// When this member became the leader. `None` while it is not the leader.
     leading_since: Option<Instant>,
-    // Bounded by the number of registered nodes: other heartbeats are rejected before they get here.
+    // Holds at most one entry per registered node, because heartbeats from unregistered nodes are
+    // rejected earlier.
     heard: HashMap<NodeName, LastHeartbeat>,
     /// Per node, the process that wants to replace the registered one at the same host name, and when it
     /// first asked. Bounded like `heard`.

@@ -66,8 +66,8 @@ impl MoverReports {
     pub(crate) fn savings_except(&self, buckets: &[&wmall_proto::BucketName]) -> Savings {
         let mut all = Savings::default();
         let reports = self.lock();
-        // Both tasks of a bucket report the savings of all its rules, so use only one report per
-        // bucket.
+        // A bucket's move task and its expiry task each report the space that all of the bucket's
+        // rules will free. Use only one report per bucket, so that the space is not counted twice.
         let by_bucket = BTreeMap::from_iter(
             reports
                 .iter()

@@ -25,7 +25,8 @@ const MAX_QUEUED: usize = 8192;
 /// Timeout for a read.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
-/// The next round starts after this time, even if the previous one is still in flight.
+/// The longest time that queued readers wait for the previous round of leadership-confirming
+/// heartbeats. After that, their own round starts even if the previous round is still in flight.
 const MAX_WAIT_FOR_PREVIOUS_ROUND: Duration = Duration::from_millis(20);
 
 type WaitingReader = oneshot::Sender<Result<(), RpcError>>;

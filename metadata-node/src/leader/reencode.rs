@@ -20,8 +20,8 @@ use super::liveness::Liveness;
 /// The most bytes that one moving file counts towards the `WINDOW_BYTES` limit. A larger file is
 /// streamed, so only about this many of its bytes are in flight at once.
 const MAX_WINDOW_BYTES_PER_FILE: u32 = 32 << 20;
-/// Maximum bytes of files that move concurrently. All jobs share one such window, and all lifecycle
-/// rules another.
+/// Maximum total size of the files that are moving between pools at the same time. The limit
+/// applies once to all jobs together, and separately to all lifecycle rules together.
 const WINDOW_BYTES: usize = 3 * MAX_WINDOW_BYTES_PER_FILE as usize;
 /// A client is replaced after this long, so that it has the member's current certificate.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);

@@ -28,8 +28,10 @@ use crate::types::Raft;
 
 /// Normal interval between planning rounds.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum interval between rounds while moves are making progress. The interval is also `PAUSE_TO_ROUND_DURATION_RATIO` times
-/// the duration of the last round, up to `ROUND_INTERVAL`, because part of each round blocks commits.
+/// Minimum interval between planning rounds while moves are making progress.
+///
+/// Part of each round blocks commits, so a slow round is followed by a longer pause:
+/// `PAUSE_TO_ROUND_DURATION_RATIO` times the round's duration, up to `ROUND_INTERVAL`.
 const BUSY_ROUND_INTERVAL: Duration = Duration::from_millis(250);
 const PAUSE_TO_ROUND_DURATION_RATIO: u32 = 10;
 

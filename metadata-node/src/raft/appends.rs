@@ -43,7 +43,8 @@ pub(super) struct AppendSender {
     in_flight: [Option<InFlightAppend>; 2],
     /// The last entry that the follower has confirmed.
     matched: Option<LogId<u64>>,
-    /// The time and the commit index of the last heartbeat to another site.
+    /// When the last heartbeat was sent, and the commit index that it carried. Used only if the
+    /// follower is at another site.
     last_heartbeat: Option<(Instant, Option<LogId<u64>>)>,
     /// When the last append ended, if it succeeded.
     acknowledged: Arc<Mutex<Option<Instant>>>,

@@ -229,7 +229,8 @@ async fn append_paced(
     let has_room =
         request.entries.is_empty() || tokio::time::timeout(MAX_DELAY, applied).await.is_ok();
     if !has_room {
-        // The request still serves as a heartbeat, and the leader sends the entries again.
+        // Too many entries are waiting to be applied, so drop the new entries; the leader will
+        // resend them. The emptied request still serves as a heartbeat.
         request.entries.clear();
     }
 

@@ -489,7 +489,9 @@ fn check_own_state(
             Ok(())
         }
         _ => match known.acknowledged {
-            // Not a rollback if this member has voted for a later leader, which may have truncated the entry.
+            // A log that lacks an acknowledged entry has been rolled back. The exception is a
+            // member that has since voted for a later leader, because that leader may have
+            // truncated the entry.
             Some(Acknowledged {
                 leader,
                 index: acknowledged,

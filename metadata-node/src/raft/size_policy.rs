@@ -8,13 +8,15 @@ const MIN_LOG_BYTES: u64 = 256 << 20;
 /// The next snapshot is due once the new log bytes exceed the last snapshot's size divided by this
 /// number, or `MIN_LOG_BYTES` if that is larger.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 3;
-/// The last snapshot's size divided by this number is how many new log entries make the next
-/// snapshot due, subject to the limits in `LogSize::interval`.
+/// Makes larger snapshots less frequent. The number of log entries until the next snapshot is the
+/// last snapshot's size divided by this number, within the limits that `LogSize::snapshot_interval`
+/// applies.
 const SNAPSHOT_BYTES_PER_ENTRY: u64 = 8 << 10;
 /// Caps the number of entries between snapshots that is derived from the snapshot's size, because
 /// the log's index takes about 200 bytes of memory per entry.
 const MAX_ENTRIES_BETWEEN_SNAPSHOTS: u64 = 1_000_000;
-/// The log that is kept before a snapshot, so that slightly lagging members can catch up from it.
+/// How much of the log is kept although a snapshot already covers it. A slightly lagging member can
+/// then catch up from the log instead of needing the snapshot.
 pub(super) const LOG_KEPT_BEFORE_SNAPSHOT: LogSize = LogSize {
     entries: 2_000,
     bytes: 64 << 20,

@@ -13,7 +13,8 @@ const RECEIVING_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct SnapshotTransfers {
-    /// By member: the log index that it has or is receiving, and when it last made progress.
+    /// The members that are catching up from a snapshot, by Raft id. Each value holds the log index
+    /// that the member has reached or is receiving, and the time of the member's last progress.
     sent: Mutex<BTreeMap<u64, (u64, Instant)>>,
     received: Mutex<Option<Instant>>,
 }

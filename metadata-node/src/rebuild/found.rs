@@ -83,8 +83,8 @@ pub struct Rebuilt {
     pub files_by_manifest: u64,
     /// Number of single-chunk files recovered without a manifest.
     pub files_by_chunk: u64,
-    /// Number of those single-chunk files that no data node knows to be committed. They were committed just
-    /// before the metadata was lost, or never.
+    /// Number of recovered single-chunk files that no data node knows to be committed. Such a file
+    /// was either committed just before the metadata was lost, or never committed.
     pub uncertain: u64,
     /// Number of chunks of recovered files that may also have been uploaded as single-chunk files. They can
     /// be read by file id, but are kept only as long as the files that contain them.

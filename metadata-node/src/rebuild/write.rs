@@ -176,7 +176,7 @@ impl RecoveredFileWriter<'_> {
                 .map(|block| Manifest::from_root(&block, |id| self.found.block(key(id)).ok()?)),
         };
         let manifest = match decoded {
-            // User data that only looks like a root block.
+            // Skip the chunk: it is user data that merely resembles the root block of a manifest.
             Some(Err(_)) => return Ok(()),
             Some(Ok(Some(manifest))) if manifest.block_ids().last() == Some(&root.chunk) => {
                 manifest
@@ -222,8 +222,9 @@ impl RecoveredFileWriter<'_> {
         self.add(pool, manifest, &chunks, "manifest")
     }
 
-    /// Recovers every other chunk as a single-chunk file. The file gets the default chunk size, or
-    /// the maximum if the chunk is larger than the default.
+    /// Recovers the chunks that belong to no recovered manifest, each as a single-chunk file. The
+    /// file gets the default chunk size, or the maximum chunk size if the chunk is larger than the
+    /// default.
     pub(super) fn add_chunks(&mut self, report: &mut Rebuilt) -> Result<(), WriteError> {
         let mut derived = Vec::new();
         for found in self.found.chunks()? {

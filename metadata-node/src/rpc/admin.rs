@@ -141,8 +141,8 @@ impl Service {
                 )
             }
             UserCommand::Upkeep(mut command) => {
-                // Qualify the name with the caller's, so that no other reader of the bucket can
-                // report for this mirror.
+                // Combine the mirror's name with the caller's name, so that another user who can
+                // read the bucket cannot send reports for this mirror.
                 if let UpkeepCommand::ReportMirror(_, name, Some(_)) = &mut command {
                     *name = wmall_proto::copies::mirror_name(&by.name, name);
                 }

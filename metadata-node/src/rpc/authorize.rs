@@ -95,7 +95,7 @@ fn requirement_of(request: &MetadataRequest) -> RequiredPermission<'_> {
         MetadataRequest::Administer { command, .. } => user_command_requirement(command),
         // Each item of a batch is authorised as the equivalent single call.
         MetadataRequest::WriteBatch(_) | MetadataRequest::Resolve(_) => RequiredPermission::Role,
-        // The role table alone governs these requests.
+        // These requests need no scope. The earlier check of the caller's role is sufficient.
         MetadataRequest::Raft(_)
         | MetadataRequest::ActFor { .. }
         | MetadataRequest::LookUpKey(_)

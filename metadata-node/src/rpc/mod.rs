@@ -177,7 +177,8 @@ impl Service {
         request: MetadataRequest,
         wants_grants: bool,
     ) -> Result<Response, RpcError> {
-        // The grant key must be read before the caller's scopes.
+        // Read the key for read grants before the caller's scopes. Changing scopes also changes the
+        // key, so a grant that is based on outdated scopes then has an outdated key too.
         let may_grant = wants_grants || matches!(request.kind(), CallKind::Read | CallKind::ActFor);
         let key = if may_grant { self.grant_key()? } else { None };
         let principal = peer.actor();

@@ -249,7 +249,8 @@ impl Service {
         self.reads.wait().await?;
         match self.state.process_of(node) {
             Some(known) if known == process => Ok(()),
-            // A replaced process is still running. Its disks are not the registered ones.
+            // Another process has since registered under this node's name, but the caller is still
+            // running. Reject the caller, because its disks are not the registered disks.
             Some(_) => {
                 self.record_duplicate_process(by, node, None).await;
                 Err(RpcError::new(

@@ -1,5 +1,5 @@
-//! Checks a bucket's rights, which can allow a request from a gateway's caller who lacks the
-//! required scope.
+//! Checks the per-bucket access rights of a caller that comes through a gateway. Such a right can
+//! allow a request even if the caller lacks the required scope.
 
 use wmall_proto::rpc::{CommitRequest, MetadataRequest, NameCommand, Query};
 use wmall_proto::sharing::Permission;
@@ -19,7 +19,9 @@ enum RequiredRight<'a> {
     On(Permission, &'a str),
 }
 
-/// Requires `by_id` if the request names a specific version, and `latest` otherwise.
+/// Returns the bucket of `version` and the right that a request for it needs. That is the
+/// permission `by_id` if the request names a specific version, and the permission `latest`
+/// otherwise.
 fn right_for_version(
     version: &VersionRef,
     latest: Permission,

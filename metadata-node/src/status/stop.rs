@@ -130,8 +130,9 @@ impl StatusSource {
         self.predict_stop(&data, now).map_err(RpcError::internal)
     }
 
-    /// Returns a zone whose clients could write to fewer placement groups without the `stopped`
-    /// data nodes, given the zones that it already cannot reach because of broken links.
+    /// Returns a zone, if any, whose clients would lose the ability to write to some placement
+    /// groups if the `stopped` data nodes were stopped. Disks that the zone cannot reach because of
+    /// broken network links count as unavailable.
     fn zone_without_writes(
         &self,
         stopped: &BTreeSet<NodeName>,

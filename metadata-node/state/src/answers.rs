@@ -19,8 +19,8 @@ use crate::clock::Clock;
 
 /// Memory budget of the response cache, in bytes.
 const MAX_CACHE_BYTES: usize = 64 << 20;
-/// Operators may exceed the budget by `1 / OPERATOR_RESERVE_DIVISOR` of it, so that they can revoke a principal that fills the
-/// cache.
+/// Reserves extra room in the response cache for operators: the cache's memory budget divided by
+/// this number. An operator can therefore still revoke a user whose requests have filled the cache.
 const OPERATOR_RESERVE_DIVISOR: usize = 8;
 /// Requests younger than this many milliseconds never expire, however full the cache is. Covers network delay
 /// and the lag of the caller's clock.

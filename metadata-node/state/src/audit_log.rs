@@ -254,7 +254,8 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
             role: Some(role),
             ..
         } => format!("node revoke {role} {name}"),
-        // If the command succeeds, `apply_batch` adds the resolved role to this text.
+        // The command names no role. If it succeeds, `apply_batch` adds the revoked principal's
+        // role to this audit text.
         Command::Revoke {
             name, role: None, ..
         } => format!("node revoke {name}"),

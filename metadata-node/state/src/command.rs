@@ -306,7 +306,8 @@ pub enum Command {
         /// The new fence, in milliseconds since the Unix epoch.
         before_ms: u64,
     },
-    /// Drops the staged parts of fenced uploads.
+    /// Drops the staged parts of uploads that can no longer commit, because they started before the
+    /// upload fence.
     DropParts(Vec<(UploadId, PoolId, u32)>),
     /// Releases the chunk references of stored chunk lists that no longer belong to a file or
     /// upload. Each list is given by its number.
@@ -470,7 +471,8 @@ pub enum Command {
     /// Runs one batch of the indexing that must finish before read grants can be enforced. The
     /// random bytes become the secret for issuing grants, if there is none yet.
     PrepareGrants(Secret),
-    /// Seals an empty bucket, or replaces the keyring of a sealed one.
+    /// Gives an empty bucket a keyring, which makes it a sealed (client-encrypted) bucket, or
+    /// replaces the keyring of a bucket that is already sealed.
     SetKeyring {
         /// Name of the bucket.
         bucket: BucketName,
@@ -481,9 +483,11 @@ pub enum Command {
     },
     /// Lets access keys and public buckets work again after a restore.
     AllowAccess,
-    /// Records the revocations that a data node knows and the restored metadata lacks.
+    /// After a metadata restore, records the certificate revocations that a data node still knows
+    /// but the restored metadata lacks.
     MergeRevocations(NodeName, Vec<wmall_proto::identity::Revocation>),
-    /// Changes moves, lifecycle rules, mirrors or pools.
+    /// Changes the jobs that move objects between pools, a bucket's lifecycle rules or mirrors, or
+    /// the pools themselves.
     Upkeep(UpkeepCommand),
     /// Saves the position of a job that moves objects or, with `None`, completes the job.
     AdvanceMove(u64, Option<Cursor>),
@@ -492,7 +496,8 @@ pub enum Command {
     ExpireObjects(BucketName, Vec<(ObjectName, Item)>),
     /// Like `CreateKey`, for a key that signs with an imported secret.
     ImportKey(AccessKey, Secret, ImportedKey),
-    /// Like `Store`, with tags, a lock and parts.
+    /// Commits an object as `Store` does, and also stores its tags, its object lock and the layout
+    /// of its multipart parts.
     StoreVersion(
         FileCommit,
         Vec<PromisedChunk>,

@@ -180,7 +180,8 @@ impl Derived {
                 .and_then(|k| k.first_chunk())
                 .map_or(0, |k| u64::from_be_bytes(*k));
             let page: AnswerPage = decode(value)?;
-            // A page stays until all its responses are evicted, so it may contain evicted ones.
+            // A stored page of cached responses is deleted only once all its responses are evicted.
+            // Skip the responses in this page that were already evicted.
             let kept = page
                 .iter()
                 .filter(|(request, _)| request.born_ms() >= counters.answers_from_ms);

@@ -18,7 +18,7 @@ use crate::txn::Txn;
 /// Maximum number of a file's buckets that are examined. A file in more buckets stays in all its
 /// pools.
 const MAX_BUCKETS_EXAMINED: usize = 256;
-/// The lowest rate limit, in bytes per second.
+/// The lowest rate limit that may be set for a move between pools, in bytes per second.
 const MIN_MOVE_BYTES_PER_SECOND: u64 = 1 << 10;
 
 /// The pool to which each bucket has moved a file, keyed by the bucket's `made_at`.
@@ -108,7 +108,8 @@ pub(crate) fn disk_bytes_in_pools(topology: &Topology, pools: &[PoolId], size: u
         .sum()
 }
 
-/// Returns the pool of a destination, if the bucket's objects may move there.
+/// Checks that the bucket's objects may be moved to the destination `to`, and returns the id of the
+/// destination pool.
 pub(crate) fn check_destination(
     topology: &Topology,
     bucket: &Bucket,

@@ -49,13 +49,13 @@ pub(crate) struct HistoryEntry {
     pub(crate) marker_ms: Option<u64>,
 }
 
-/// A version with content.
+/// A current or noncurrent version of an object, as opposed to a delete marker.
 pub(crate) struct StoredVersion {
     /// The key of the object or the removed version.
     pub(crate) key: Vec<u8>,
     pub(crate) record: ObjectRecord,
     pub(crate) labels: VersionLabels,
-    /// `None` for the current object.
+    /// The version's entry in the object's history. `None` if the version is the current object.
     pub(crate) entry: Option<HistoryEntry>,
 }
 

@@ -106,7 +106,8 @@ pub(crate) fn origin_key(owner: &[u8]) -> Vec<u8> {
     [b"Eo", owner].concat()
 }
 
-/// Key of the passes of a bucket's mirrors.
+/// Database key of the record that stores when each mirror of a bucket started its copy runs
+/// (passes).
 pub(crate) fn mirror_passes_key(bucket: &BucketName) -> Vec<u8> {
     [b"Ec", bucket.as_str().as_bytes()].concat()
 }
@@ -215,7 +216,8 @@ pub(crate) fn imported_key_record_key(id: &KeyId) -> Vec<u8> {
     [IMPORTED_KEYS_PREFIX, &id.0].concat()
 }
 
-/// Key of the pools to which buckets have moved a file.
+/// Database key of the record that says, for each bucket that has moved this file, which pool it
+/// moved the file to.
 pub(crate) fn pool_by_bucket_key(file: &FileId) -> Vec<u8> {
     key(b'T', &[&file.0])
 }
@@ -516,7 +518,8 @@ pub(crate) fn parse_starts(key: &[u8]) -> Option<NodeName> {
     NodeName::new(std::str::from_utf8(key.get(1..)?).ok()?).ok()
 }
 
-/// Key of the expiries that are not in the event log yet.
+/// Database key of the totals of objects that lifecycle rules have expired, but that are not yet
+/// reported in the event log.
 pub(crate) const PENDING_EXPIRIES_KEY: &[u8] = b"Ex";
 pub(crate) const EVENTS_PREFIX: &[u8] = b"h";
 

@@ -63,7 +63,8 @@ pub struct State {
     damaged: OnceLock<StoreError>,
     /// Held to modify the database or to keep it from changing. Does not block queries.
     changing: Mutex<()>,
-    /// Shared by dumps. A load waits for them, because it deletes the files that they read.
+    /// Each running `dump` holds this lock for reading. `load` waits for the lock, because it
+    /// deletes the database files that the dumps are reading.
     dumps: RwLock<()>,
     /// Copy of the cluster clock under its own lock. Raft replies read it, and must not block while a
     /// snapshot is loaded.

@@ -164,7 +164,8 @@ fn new_leader_shows_a_running_repair() {
     let repairing = Recovery::Repairing { eta_ms: None };
     assert_eq!(Recovery::of(&survey), repairing);
 
-    // The node's second disk is still within the repair delay, unless it is quarantined.
+    // Give the node a second disk. Repair of that disk has to wait for the repair delay, unless the
+    // disk is quarantined.
     let mut second = survey.status.nodes[0].disks[0].clone();
     second.id = DiskId(99);
     survey.status.nodes[0].disks.push(second);
@@ -199,7 +200,8 @@ fn dead_node_hides_no_unrelated_finding() {
     survey.status.capacity.ratio_ppm = 750_000;
     assert_eq!(roots(&survey), ["NODES_DOWN"]);
 
-    // A suspect node still counts as capacity, so the cluster was as full before.
+    // A suspect node still counts as capacity. It therefore cannot explain the capacity warning,
+    // which is a root cause of its own.
     survey.status.nodes[0].state = NodeState::Suspect;
     survey.status.chunks.lost = 1;
     assert_eq!(

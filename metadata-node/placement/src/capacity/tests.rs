@@ -42,7 +42,8 @@ fn equal_disks_reach_alarm_at_70_percent() {
         (498, 348, CapacityLevel::Safe)
     );
 
-    // 498 rather than 500, because all three slots hold the same number of bytes.
+    // The usable capacity is 498 bytes rather than 500, because all three slots must hold the same
+    // number of bytes.
     assert_eq!(at(117).level, CapacityLevel::Warning);
     assert_eq!(at(142).level, CapacityLevel::Danger);
     assert!(at(166).ratio_ppm <= 1_000_000 && at(167).ratio_ppm > 1_000_000);

@@ -561,7 +561,8 @@ fn newly_down_disk_delays_rebalancing() {
     set_disk_state(&mut c, 4, DiskState::Down, now - 1);
     assert_eq!(plan(&c), RepairPlan::default());
 
-    // The exception is a timestamp from a leader whose clock was ahead.
+    // Rebalancing is not delayed if the disk's down time lies in the future, as recorded by a
+    // leader whose clock was ahead.
     let ahead = Some(now + 3_600_000);
     c.disks.get_mut(&DiskId(4)).unwrap().down_since_ms = ahead;
     assert!(!plan(&c).moves.is_empty());

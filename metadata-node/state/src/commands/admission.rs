@@ -204,7 +204,8 @@ mod tests {
             max_without_outliers([100, 900, 100, 100].into_iter()),
             Some(100)
         );
-        // Two outliers cannot raise the limit for each other.
+        // With eight nodes, the two highest weights are both ignored. Two unusually heavy nodes
+        // therefore cannot raise the weight limit for each other.
         assert_eq!(
             max_without_outliers([100, 100, 100, 100, 100, 100, 200, 400].into_iter()),
             Some(100)

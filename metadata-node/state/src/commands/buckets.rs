@@ -83,7 +83,8 @@ impl Context<'_> {
     ) -> Result<Bucket, CommandError> {
         let bucket = self.bucket(name)?;
 
-        // An upload that began before the bucket moved can still commit.
+        // Also accept the bucket's previous pool for a while, so that an upload that began before
+        // the bucket moved to another pool can still commit.
         let is_previous = |(previous, left_ms): (PoolId, u64)| {
             previous == pool && left_ms + POOL_CACHE_MS >= self.derived.counters.fenced_before_ms
         };

@@ -64,7 +64,8 @@ impl Context<'_> {
     ) -> Outcome {
         self.check_upload_fence(&file.upload)?;
 
-        // A move must not bring back a file that was deleted meanwhile.
+        // A commit that moves a file to another pool requires that the file still exists. Otherwise
+        // it would bring back a file that was deleted while it was being copied.
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
         let pools_before = if is_move {
             self.file_record_and_key(&file.id)?.0.record.pools
@@ -83,7 +84,8 @@ impl Context<'_> {
             {
                 return Err(RpcError::not_found(format!("file {} in that pool", file.id)).into());
             }
-            // A repair changes no name; the name was needed only to authorise the caller.
+            // A commit that repairs a file must not change any object name. The request includes a
+            // name only so that the caller can be authorised.
             file.object = None;
         }
 
@@ -150,7 +152,8 @@ impl Context<'_> {
         }))
     }
 
-    /// Commits an object with its properties.
+    /// Commits a file as an object, and stores the object's `properties`, such as its tags and its
+    /// lock.
     pub(crate) fn commit_version(
         &mut self,
         file: FileCommit,

@@ -89,7 +89,8 @@ impl Context<'_> {
         Ok(origin >= least)
     }
 
-    /// Checks that the bucket's quotas allow one more history entry and `bytes` more bytes.
+    /// Checks that the bucket's object quota has room for one more version or delete marker, and
+    /// that its byte quota has room for `bytes`.
     pub(super) fn check_history_quota(
         &self,
         bucket: &BucketName,

@@ -219,7 +219,8 @@ impl State {
         Ok(due.take_while(|(at, _)| *at <= now_ms).collect())
     }
 
-    /// Returns the chunks condemned at or before `up_to_ms`.
+    /// Returns the unreferenced chunks that were marked for deletion (condemned) at or before
+    /// `up_to_ms`.
     pub fn condemned(
         &self,
         up_to_ms: u64,
@@ -247,7 +248,8 @@ impl State {
         Ok(chunks)
     }
 
-    /// Returns the staged parts of fenced uploads.
+    /// Returns the staged parts of uploads that can no longer commit, because they started before
+    /// the upload fence.
     pub fn fenced_parts(&self, limit: usize) -> Result<Vec<(UploadId, PoolId, u32)>, StoreError> {
         let derived = self.read();
         let before = derived.counters.fenced_before_ms;

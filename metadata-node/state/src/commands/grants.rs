@@ -94,7 +94,9 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Records that the record under the key `owner` starts or stops referring to a file.
+    /// Updates the index of references to `file`, if that index is maintained. `owner` is the
+    /// database key of the referring object, version or part. The reference is added if `exists` is
+    /// true, and removed otherwise.
     pub(crate) fn index_reference(
         &mut self,
         bucket: &BucketName,

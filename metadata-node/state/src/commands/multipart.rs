@@ -190,7 +190,9 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Ends an upload if it has not ended, and releases some of its parts.
+    /// Ends a multipart upload, if it is still open, and releases up to `PARTS_RELEASED_PER_STEP`
+    /// of its parts. If parts may remain, the upload is put back in the expiry queue so that a
+    /// later call continues.
     pub(crate) fn end_multipart(&mut self, id: &UploadId) -> Result<(), CommandError> {
         let Some(mut upload) = self.txn.get::<StoredMultipart>(&keys::multipart_key(id))? else {
             return Ok(());

@@ -215,7 +215,8 @@ impl Context<'_> {
         })
     }
 
-    /// Stores the current object of a name that has none.
+    /// Stores `object` as the current object under `name`, which must not have a current object
+    /// yet. Also updates the bucket's totals and the file's reference count.
     pub(crate) fn insert_current_object(
         &mut self,
         bucket: &BucketName,

@@ -164,7 +164,8 @@ impl Context<'_> {
                 .as_ref()
                 .filter(|_| !is_new_incarnation)
                 .and_then(|d| d.quarantined_ms),
-            // The leader clears this when it sees the disk in a heartbeat.
+            // A disk stays marked as down when it registers again. The leader clears the mark once
+            // a heartbeat includes the disk.
             down_since_ms: known.as_ref().and_then(|d| d.down_since_ms),
         };
 

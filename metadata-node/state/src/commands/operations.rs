@@ -21,7 +21,8 @@ use crate::context::{CommandError, Context, Outcome};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
-/// At most `1 / QUARANTINE_DIVISOR` of the disks may be quarantined, but one disk always may.
+/// The maximum number of quarantined disks is the number of disks divided by this value, but at
+/// least one.
 const QUARANTINE_DIVISOR: usize = 4;
 /// Number of usage samples kept: one per hour for thirty days.
 pub(crate) const MAX_SAMPLES: usize = 720;

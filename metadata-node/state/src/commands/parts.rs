@@ -167,7 +167,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Drops the staged parts of fenced uploads.
+    /// Drops the staged parts of uploads that can no longer commit, because they started before the
+    /// upload fence.
     pub(crate) fn drop_parts(&mut self, parts: &[(UploadId, PoolId, u32)]) -> Outcome {
         for (upload, pool, number) in parts {
             let key = keys::upload_part_key(upload, *pool, *number);

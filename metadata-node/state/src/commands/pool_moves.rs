@@ -212,7 +212,9 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Records freed disk space, so that the capacity forecast does not mistake it for a trend.
+    /// Adds `bytes` to the disk space that moves and expiries have freed since the last usage
+    /// sample. The capacity forecast adds this space back, so that it does not mistake the drop in
+    /// usage for slower growth.
     pub(crate) fn record_freed_bytes(&mut self, bytes: i64) -> Result<(), StoreError> {
         let Some(key) = self
             .derived

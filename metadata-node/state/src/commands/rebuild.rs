@@ -260,7 +260,9 @@ impl State {
             .unwrap_or_default())
     }
 
-    /// Like [`Self::adopt_files`], for a known file that has moved out of the pools `left`.
+    /// Writes a recovered file as [`Self::adopt_files`] does, when the state already lists the file
+    /// but it has since moved to another pool. `left` lists the pools that the file has moved out
+    /// of.
     pub fn adopt_moved(
         &self,
         file: FoundFile,

@@ -182,7 +182,8 @@ impl Context<'_> {
                     .entry(&rule.id)
                     .or_default()
                     .push(candidate.size.unwrap_or(0)),
-                // An item that is locked stays.
+                // The removal was rejected, for example because the item is locked. Keep the item
+                // and continue with the others.
                 Err(CommandError::Answer(_)) => {}
                 Err(error) => return Err(error),
             }

@@ -46,7 +46,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Stops charging a part to its owner.
+    /// Stops counting a staged part towards the limits of the user who uploaded it.
     pub(crate) fn release_owner_charge(
         &mut self,
         upload: &UploadId,

@@ -1,4 +1,5 @@
-//! The history of usage: the newest records, and one for each earlier day.
+//! Stores the history of the cluster's space usage. The newest records are all kept, and older
+//! records are thinned out to one per day.
 
 use wmall_kv::StoreError;
 use wmall_proto::insight::UsageRecord;

@@ -180,7 +180,8 @@ impl Context<'_> {
         ))
     }
 
-    /// Gives a new current object its id and the bucket's default retention.
+    /// Assigns a version id and the bucket's default retention to a newly written object. Does
+    /// nothing if the bucket's versioning is off.
     pub(crate) fn label_new_object(
         &mut self,
         bucket: &BucketName,

@@ -8,7 +8,8 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use super::{MAX_ITEMS_PER_PAGE, QueryError, object_entry};
 use crate::{State, keys};
 
-/// Number of keys read after a seek. It doubles for as long as the keys are plain objects.
+/// Number of keys that a listing reads in its first scan after a seek. Each further scan reads
+/// twice as many keys, until the listing meets a common prefix and has to seek again.
 const INITIAL_KEYS_PER_SCAN: usize = 2;
 
 impl State {

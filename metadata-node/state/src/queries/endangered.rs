@@ -62,7 +62,8 @@ impl State {
                 return Ok(());
             };
 
-            // A copy in another bucket's pool does not endanger this object.
+            // If the file is stored in several pools, grade only the copy that this bucket reads.
+            // Damage to a copy in another pool does not endanger this object.
             if let Some((bucket, _)) = name.as_ref().filter(|_| record.pools.len() > 1)
                 && let Some(bucket) = txn.get::<Bucket>(&keys::bucket_key(bucket))?
             {

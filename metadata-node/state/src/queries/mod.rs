@@ -178,7 +178,8 @@ impl State {
                 limit,
             } => self.multipart_parts(bucket, upload, *after, *limit),
             Query::Buckets { after, limit } => self.buckets(after.as_ref(), *limit),
-            // Clients that cannot encrypt send this query before they upload anything.
+            // Clients without encryption support send this query before they upload. Rejecting it
+            // for a sealed bucket keeps them from storing unencrypted data there.
             Query::Bucket(name) if self.store.get(&keys::keyring_key(name))?.is_some() => {
                 let reason = format!("bucket {name} is sealed, which this client does not support");
                 Err(RpcError::new(wmall_proto::ErrorCode::Unsupported, reason)

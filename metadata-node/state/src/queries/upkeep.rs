@@ -29,7 +29,7 @@ use crate::lists::StoredFile;
 use crate::txn::{Txn, decode};
 use crate::{State, keys};
 
-/// A file that must move.
+/// A file that a job or a lifecycle rule must now move to another pool.
 pub struct DueMove {
     /// The name of one object that refers to the file.
     pub name: ObjectName,
@@ -47,7 +47,7 @@ pub struct DuePage {
     pub expired: Vec<(ObjectName, Item)>,
     /// The disk space that the rules will free later.
     pub savings: Savings,
-    /// `None` at the end of the bucket.
+    /// The cursor of the next page. `None` at the end of the bucket.
     pub next: Option<Cursor>,
 }
 
@@ -280,7 +280,8 @@ impl State {
         }))
     }
 
-    /// Returns the next files of a move that was requested at `at_ms`.
+    /// Scans one page of the bucket from `cursor`, and returns the files that `request` must move
+    /// to another pool. `at_ms` is the time at which the move was requested.
     pub fn due_by_request(
         &self,
         request: &MoveRequest,

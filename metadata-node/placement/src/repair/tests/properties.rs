@@ -50,8 +50,9 @@ fn slots_by_disk(snapshot: &Snapshot) -> BTreeMap<DiskId, usize> {
     counts
 }
 
-/// Uses a fixed seed, because a few clusters exceed the bound: with weights of 80 to 110, about one drain in
-/// 10,000 moved 121 slots where 113 were needed.
+/// Returns a proptest configuration with a fixed seed, because a few random clusters exceed the
+/// tested limit on moved slots. With disk weights of 80 to 110, about one drain in 10,000 moved 121
+/// slots where 113 were needed.
 fn seeded_config() -> ProptestConfig {
     ProptestConfig {
         rng_seed: proptest::test_runner::RngSeed::Fixed(1),

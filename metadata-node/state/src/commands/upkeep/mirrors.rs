@@ -1,4 +1,5 @@
-//! Records the passes that mirrors report.
+//! Records the progress reports of mirrors. A mirror is a process that copies a bucket's objects to
+//! another bucket, and a *pass* is one run of the mirror over the bucket.
 
 use wmall_proto::copies::UNMONITORED_MAX_LAG_MS;
 use wmall_proto::health::{MirrorReport, MirrorStatus};
@@ -12,7 +13,8 @@ use crate::keys;
 
 const MAX_MIRRORS: usize = 8;
 
-/// Maximum number of mirrors per bucket whose passes are remembered, monitored or not.
+/// Maximum number of mirrors per bucket for which the start times of their copy runs (passes) are
+/// stored. This includes mirrors that are not monitored.
 const MAX_TRACKED_MIRRORS: usize = 64;
 
 impl Context<'_> {
