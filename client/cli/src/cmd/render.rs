@@ -24,7 +24,8 @@ pub(crate) fn format_grades(counts: &GradeCounts) -> String {
     }
 }
 
-/// Formats the current redundancy grades, and the grades if the node in `view.lost` failed.
+/// Formats how many chunks have each redundancy grade now. If `view.lost` names a node, also
+/// formats what the counts would be if that node failed.
 pub(crate) fn format_grades_view(view: &GradesView) -> String {
     let without = match &view.lost {
         Some(node) => format!("\nwithout {node}: {}", format_grades(&view.without)),
@@ -220,7 +221,7 @@ pub(crate) fn describe_lifecycle_action(
     parts.join(", ")
 }
 
-/// Describes a rule, and what it does to the existing objects.
+/// Describes a bucket's lifecycle rule, and how many existing objects it affects at once and later.
 pub(crate) fn describe_lifecycle_effect(rule: &LifecycleRule, plan: Option<RulePlan>) -> String {
     let age = wmall_proto::health::span(rule.objects.older_than_ms);
     let scope = match rule.objects.prefix.as_str() {

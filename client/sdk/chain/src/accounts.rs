@@ -1,4 +1,4 @@
-//! Proven reads of the current state of accounts.
+//! Reads accounts' current balances, keys and nonces, and verifies the proof of each result.
 
 use std::collections::BTreeMap;
 

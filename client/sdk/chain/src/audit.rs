@@ -151,7 +151,8 @@ impl ChainClient {
             .map_err(failed)
     }
 
-    /// Returns the health findings about scheduled actions and disputes.
+    /// Returns health warnings about overdue work on the ledger, such as late scheduled actions and
+    /// undecided disputes.
     pub async fn backlog_findings(&self) -> Vec<wmall_proto::health::Finding> {
         self.network.backlog_findings().await
     }

@@ -106,7 +106,8 @@ impl ChainClient {
         .body())
     }
 
-    /// Returns the options and the result of a proposal that names a voting script, proven.
+    /// Returns the ballot options and the result of a governance proposal that is decided by a
+    /// voting script. The response is verified by a proof.
     ///
     /// # Errors
     ///

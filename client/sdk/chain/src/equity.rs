@@ -57,7 +57,8 @@ impl ChainClient {
         })
     }
 
-    /// Returns the budgets of the rewards, and their recent periods, unverified.
+    /// Returns the budgets from which WMALL rewards are paid, and an overview of the recent reward
+    /// periods. The result is unverified.
     ///
     /// # Errors
     ///
@@ -66,7 +67,8 @@ impl ChainClient {
         self.run_query(queries::RewardsOverview {}).await
     }
 
-    /// Returns an account's rewards for trade and storage, unverified.
+    /// Returns the WMALL rewards that an account has earned by trading and by providing storage.
+    /// The result is unverified.
     ///
     /// # Errors
     ///
@@ -76,7 +78,8 @@ impl ChainClient {
             .await
     }
 
-    /// Returns the data nodes' figures and rewards in a period that has been paid, unverified.
+    /// Returns each data node's statistics and reward for one reward period that has already been
+    /// paid out. The result is unverified.
     ///
     /// # Errors
     ///

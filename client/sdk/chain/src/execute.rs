@@ -146,8 +146,9 @@ impl ChainClient {
         self.execute_sponsored(key, None, body, until).await
     }
 
-    /// Like [`Self::execute`], with an optional `sponsor`. The sponsor co-signs and pays the fee.
-    /// On a restricted chain, the transaction uses the sponsor's permit.
+    /// Like [`Self::execute`], with an optional `sponsor`: a second account that co-signs and pays
+    /// the fee. On a restricted chain, where transactions need a permit, the sponsor's permit is
+    /// used.
     ///
     /// # Errors
     ///
@@ -176,7 +177,8 @@ impl ChainClient {
     ) -> Result<Executed, SendError> {
         let deadline = Instant::now() + self.network.timeout;
         loop {
-            // The last lane is reserved for the validators' system transactions.
+            // Pick one of the account's nonce lanes (independent nonce sequences) at random. Skip
+            // the last lane, which is reserved for the validators' system transactions.
             let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
             let prepared = self.prepare_transaction(key, sponsor, action, lane).await;
             let attempt = prepared.map_err(|error| SendError {
@@ -282,9 +284,10 @@ impl ChainClient {
                 .await?;
             light.check(anchor, &wmall_rbft::Zip215)?;
 
-            // The validators of an ended epoch could sign a false anchor with too great a height,
-            // so that the search skips the transaction's block. Therefore cap the anchor's height
-            // at the end of its epoch.
+            // The search for the transaction starts after the checkpoint `anchor`. Validators of an
+            // epoch that has ended could forge an `anchor` with too great a height, so that the
+            // search skips the transaction's block. Therefore cap that height at the last block of
+            // the anchor's epoch.
             let end = self
                 .network
                 .epochs()

@@ -30,7 +30,8 @@ const PARTS_PER_LANE: usize = 32;
 const PARTS_PER_CALL: usize = 8;
 /// Number of history entries per request.
 const ENTRIES_PER_PAGE: u32 = PARTS_PER_CALL as u32;
-/// How long to wait for a round of parts before resending the missing ones.
+/// How long to wait for the file parts just sent to become final, before resending the missing
+/// ones.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between polls of a transaction index that is lagging.
 const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -108,8 +109,9 @@ async fn topic_history_page(
             height: first.saturating_add(lead),
             index: 0,
         };
-        // Once the index is full, its start moves forward with every new block, and may pass `from`
-        // again before the retry arrives. So each retry skips further past the start.
+        // A full transaction index drops its oldest block whenever a new block arrives. A retry
+        // from the oldest indexed block may therefore be too late again, so each retry starts
+        // further after that block.
         lead = lead.saturating_mul(2).max(1);
     }
 }
@@ -255,8 +257,9 @@ impl ChainClient {
         })
     }
 
-    /// Submits one round of missing parts to a validator whose index covers `from`, and waits until it has
-    /// indexed them. Returns the number of accepted parts and a rejection reason, if any.
+    /// Submits the next group of the file's `missing` parts, and waits until the validator has
+    /// indexed them. Uses a validator whose transaction index reaches back to `from`. Returns the
+    /// number of accepted parts and a rejection reason, if any.
     async fn send_parts(
         &self,
         key: &KeyFile,

@@ -46,23 +46,25 @@ pub enum Claim {
     Terms { asset: AssetId },
     /// A member of the consortium, with its number.
     Member { account: AccountId },
-    /// A merchant's points.
+    /// A merchant's loyalty points programme.
     Points { merchant: AccountId },
-    /// A merchant's rate.
+    /// The exchange rate between a merchant's points and POINT.
     Rate { merchant: AccountId },
-    /// The deposit of the member with this number.
+    /// The settlement deposit of the consortium member with this number.
     Deposit { member: u32 },
-    /// A closed statement of the member with this number.
+    /// A consortium member's settlement statement for a period that has ended.
     Statement { member: u32, period: u32 },
-    /// The money that the gateway with this member number has attested.
+    /// The money that a payment gateway has attested to holding. `member` is the gateway's member
+    /// number.
     Gateway { member: u32 },
-    /// An asset's listing in the basket.
+    /// An asset's entry in the basket, the pool of merchants' points that backs POINT.
     Listing { asset: AssetId },
-    /// The allocations of WMALL that have one beneficiary, with what has been released.
+    /// The shares of the WMALL supply that are each granted to a single beneficiary, and how much
+    /// of each has been released.
     Grants,
     /// The totals of the network's income.
     Income,
-    /// The open or last election, with its votes.
+    /// The election in progress, or else the most recent one, with its votes.
     Election,
     /// A proposal, with its votes.
     Proposal { id: u64 },
@@ -86,7 +88,8 @@ fn balance_to_json(value: &[u8]) -> Result<Value, ChainError> {
 }
 
 impl Claim {
-    /// Returns the state key of a claim about the state, and the function that decodes its value.
+    /// Returns the key under which the ledger's state stores the claimed value, and the function
+    /// that decodes the value. Returns `None` for a claim about a block or a transaction.
     fn state_key_and_decoder(self) -> Option<(Key, JsonDecoder)> {
         Some(match self {
             Self::Block { .. } | Self::Transaction { .. } => return None,

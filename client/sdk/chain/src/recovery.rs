@@ -1,4 +1,5 @@
-//! Accounts' keys, guardians and allowances.
+//! Replaces an account's key, and reads its signing keys, its remaining allowance, and the
+//! guardians who can help to recover it.
 
 use wmall_chain_api::{AddressSecret, KeyFile};
 use wmall_chain_runtime::queries;

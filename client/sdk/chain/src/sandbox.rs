@@ -224,7 +224,7 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Returns the state.
+    /// Returns a read-only view of the ledger's current state.
     pub fn state(&self) -> Reader<'_> {
         Reader(&self.state)
     }

@@ -308,8 +308,8 @@ impl ChainClient {
                 .wait(hex_id, until, wait_limit_ms)
                 .await
                 .map_err(failed)?;
-            // There is no order proof once the transaction is final. Fall through to the receipt in that
-            // case.
+            // Once a transaction is final, the validator no longer serves the proof that it was
+            // ordered. In that case, fall through and verify its receipt instead.
             if let Ok(proof) = client.order_proof(hex_id).await {
                 return self
                     .check_ordered(client, id, &proof)

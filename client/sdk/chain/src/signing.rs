@@ -150,7 +150,8 @@ impl ChainClient {
                 ..unsigned
             };
 
-            // Placeholder signatures are enough for an estimate, and no validator can execute the draft.
+            // Estimate the fee with placeholder signatures. With real ones, the validator that is
+            // asked could execute this preliminary transaction.
             let mut signatures: Vec<_> = signers()
                 .map(|key| Signed {
                     key: key.public(),
@@ -163,7 +164,8 @@ impl ChainClient {
                 signatures,
             };
 
-            // The estimate ignores the nonce and the expiry time, so all four calls share one round trip.
+            // The fee estimate does not depend on the nonce or the expiry time, so it need not wait
+            // for them. All four requests are sent concurrently.
             let (anchor, time, account, estimate) = tokio::join!(
                 client.checkpoint(None),
                 estimate_next_block_time(&client),

@@ -22,7 +22,8 @@ const PAGE_SIZE: u32 = 100;
 /// Delay between polls while the validator's index lags behind its checkpoint.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Decodes a holding. Returns an empty holding if the account never held the asset.
+/// Decodes the state entry that has an account's balance of `asset`. Returns a zero balance if the
+/// entry is absent, because the account never held the asset.
 fn decode_holding(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
     let empty = Holding {
         asset,
@@ -72,8 +73,9 @@ impl ChainClient {
         Ok(self.opening_holding(account, asset).await?.balance)
     }
 
-    /// Returns an account's open positions: the funds that modules hold for it, and what it owes in
-    /// them. Plain balances are not included. The result is unverified.
+    /// Returns an account's open positions: the funds that the ledger's modules hold on its behalf,
+    /// and the debts that they record for it. Plain balances are not included. The result is
+    /// unverified.
     ///
     /// # Errors
     ///

@@ -208,7 +208,8 @@ impl ChainClient {
             .await
     }
 
-    /// Returns an open hold, verified by a proof.
+    /// Returns an open payment hold: funds that are reserved until they are captured, or the hold
+    /// is voided or expires. The result is verified by a proof.
     ///
     /// # Errors
     ///

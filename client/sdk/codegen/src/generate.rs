@@ -112,7 +112,8 @@ fn action_and_event_unions(schema: &Schema) -> [(String, Layout); 2] {
     ]
 }
 
-/// Returns a Python type. Structs and enums are first defined in `out`, under `name`.
+/// Returns the Python type annotation for `layout`. For a struct or enum, first appends its Python
+/// definition to `out`, under `name`.
 fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
     let definition = match layout {
         Layout::Primitive("unit") => return "None".into(),

@@ -1,4 +1,5 @@
-//! Reads the layouts of the ledger's encoded types, modules and tables from their Rust definitions.
+//! Parses the Rust sources to find out how the ledger's types, module actions and tables are
+//! encoded as bytes. The description of one encoding is a `Layout`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -481,7 +482,8 @@ impl Schema {
         schema
     }
 
-    /// Follows a name to its definition.
+    /// If `layout` refers to a type by name, returns that type's layout. Otherwise returns `layout`
+    /// itself.
     pub fn resolve<'a>(&'a self, layout: &'a Layout) -> &'a Layout {
         let Layout::Named(name) = layout else {
             return layout;

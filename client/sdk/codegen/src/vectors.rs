@@ -1,4 +1,5 @@
-//! The vectors that the three SDKs share: every kind of action and event, a key, and a signed transaction.
+//! Generates the test vectors that the Rust, Python and TypeScript SDKs share: a sample of every
+//! kind of action and event, a key, and a signed transaction.
 
 use serde_json::{Value, json};
 use wmall_chain_api::{Bytes, Hex, KeyFile, MemberSecret};
@@ -72,7 +73,8 @@ fn encoded_samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
     (0..count).map(one).collect()
 }
 
-/// Returns the vectors as JSON lines. The Rust codecs decode each sample, and so check the layouts.
+/// Returns the SDKs' shared test vectors as JSON lines. Each sample is encoded from `schema` and
+/// then decoded by the real Rust codec, which checks that the schema is right.
 pub fn generate_test_vectors(schema: &Schema) -> String {
     let key = KeyFile::of_seed([1; 32]);
     let sponsor = KeyFile::of_seed([2; 32]);
@@ -135,7 +137,8 @@ pub fn generate_test_vectors(schema: &Schema) -> String {
         let line = |kind: &str, bytes: Vec<u8>, decoded: Option<(&str, Value)>| {
             let (name, mut value) = decoded
                 .unwrap_or_else(|| panic!("the layout of a {} {kind} is wrong", module.name));
-            // Decoded JSON omits this one field, but the SDKs must encode it.
+            // The JSON form of a `rejoin` action omits its `nonce`. Add it back, because the SDKs
+            // must encode it.
             if let Some(rejoin) = value.get_mut("rejoin") {
                 rejoin["nonce"] = json!(u64::from_le_bytes(*bytes.last_chunk().unwrap()));
             }

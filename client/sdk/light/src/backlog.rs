@@ -1,4 +1,5 @@
-//! Health findings about the ledger's scheduled actions, disputes, EVM bridge and backing.
+//! Builds health warnings about late or failed scheduled actions, undecided disputes, a degraded
+//! EVM bridge, and money that backs POINT but cannot be paid out.
 
 use wmall_chain_base::BacklogView;
 use wmall_proto::health::{Finding, Severity};

@@ -12,7 +12,8 @@ use crate::error::{ChainError, failed};
 use crate::network::{Followed, Network};
 use crate::rpc::LightApiClient;
 
-/// Advances `light` past the end of `epoch`.
+/// Verifies that `end` is the last checkpoint of `epoch`, and advances the light client to the next
+/// epoch's validator set.
 fn follow_epoch_end(
     light: &mut LightClient,
     epoch: u64,

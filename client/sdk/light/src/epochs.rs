@@ -39,7 +39,8 @@ impl Epochs {
         )
     }
 
-    /// The number of validators in the current epoch, unless it is epoch 0.
+    /// Returns the number of validators in the current epoch. Returns `None` in epoch 0, whose
+    /// validators are listed only in the genesis.
     pub(crate) fn validator_count(&self) -> Option<usize> {
         Some(self.ends.last()?.checkpoint.next.as_ref()?.1.len())
     }

@@ -448,7 +448,9 @@ fn any_validator_responds(answers: &StatusReports) -> bool {
     })
 }
 
-/// Lists the validators for which `why` has an explanation. Equal explanations are merged.
+/// Calls `why` on each validator's status to get a description of its problem, if it has one.
+/// Returns text that lists each distinct problem with the names of the affected validators, or
+/// `None` if there are no problems.
 fn group_by_reason(
     answers: &StatusReports,
     why: impl Fn(&StatusView) -> Option<String>,

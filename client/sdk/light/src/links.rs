@@ -9,7 +9,8 @@ use wmall_proto::network::{Link, NetworkStatus};
 /// How long two validators may take to connect after one of them has started.
 const CONNECT_GRACE_MS: u64 = 10_000;
 
-/// The links that the validators of the newest epoch report.
+/// The state of the network connections between validators, as each validator of the newest epoch
+/// reports it.
 #[derive(Debug, Clone, Default)]
 pub struct ChainLinks(Vec<(StatusView, Vec<LinkView>)>);
 
@@ -42,8 +43,9 @@ impl ChainLinks {
         }
     }
 
-    /// Builds a network from the links that `keep` selects. A site is critical if no quorum remains
-    /// without it.
+    /// Builds a `NetworkStatus` from the connections between validators for which `keep` returns
+    /// true. A site is marked as critical if losing its validators would leave too few for a
+    /// quorum.
     fn network_status_with_links(
         &self,
         keep: impl Fn(&StatusView, &LinkView) -> bool,

@@ -141,8 +141,8 @@ impl Network {
         index
     }
 
-    /// Returns the links of each validator that reports them. Validators on earlier releases report
-    /// none.
+    /// Asks each validator for the state of its network connections to the other validators.
+    /// Validators on earlier releases cannot report this, and are left out.
     pub async fn links(&self) -> ChainLinks {
         let ask = |client: WsClient| async move {
             let (status, links) =

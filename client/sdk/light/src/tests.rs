@@ -366,7 +366,8 @@ fn membership_needs_a_quorum_of_running_validators() {
         if n == 1 { "diverged" } else { "active" }.into()));
 }
 
-/// Returns four validators' links. `round_trip_us` returns `None` for a broken link.
+/// Builds the connection reports of four validators. `round_trip_us` gives the latency between a
+/// pair of them, or `None` if their connection is broken.
 fn links(age_ms: u64, round_trip_us: impl Fn(u8, u8) -> Option<u64>) -> ChainLinks {
     ChainLinks::new(
         (1..)

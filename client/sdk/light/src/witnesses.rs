@@ -21,7 +21,8 @@ pub struct Witnesses<'a> {
 }
 
 impl Witnesses<'_> {
-    /// Counts a validator, unless it is a follower or lags behind.
+    /// Records that this node gave the response that is being confirmed. Ignores a node that is not
+    /// in the validator set, lags behind, or was already counted.
     pub fn add(&mut self, address: &Address, status: &StatusView) {
         let is_new = !self.reports.values().any(|(key, _)| *key == status.key.0);
         if is_new && status.seat.is_some() && !status.is_behind() {
@@ -30,7 +31,9 @@ impl Witnesses<'_> {
         }
     }
 
-    /// Returns the number of witnesses in the newest verified epoch, and F + 1 for that epoch.
+    /// Returns how many validators have given the response, and how many are needed to trust it:
+    /// one more than may be faulty (F + 1). Validators that are behind the newest verified epoch
+    /// are not counted.
     fn count_and_threshold(&self) -> (usize, usize) {
         let epochs = self.network.epochs();
         let size = epochs

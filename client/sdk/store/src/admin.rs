@@ -79,7 +79,8 @@ impl Client {
         }
     }
 
-    /// Returns what each disk holds according to the metadata, and the results of its challenges.
+    /// Returns what each disk holds according to the metadata, and the results of the challenges
+    /// that ask the disk to prove it still has that data.
     ///
     /// # Errors
     ///
@@ -363,7 +364,8 @@ impl Client {
             .await
     }
 
-    /// Returns whether access keys and public buckets are on hold after a restore. Requires feature level 7.
+    /// Returns whether access keys and public access to buckets are suspended because the metadata
+    /// was restored. Requires feature level 7.
     ///
     /// # Errors
     ///

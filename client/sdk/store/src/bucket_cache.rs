@@ -105,7 +105,8 @@ impl BucketCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a current entry, and whether the caller should refresh it.
+    /// Returns a bucket's cached pool and keys, unless they have expired. The flag tells the caller
+    /// to refresh the entry, because it will expire soon and no refresh has been started.
     pub(crate) fn get(&self, name: &BucketName) -> Option<(BucketStorage, bool)> {
         let mut entries = self.entries();
         let entry = entries

@@ -21,7 +21,8 @@ use crate::verify::all_chunks;
 /// Number of chunks checked concurrently.
 const CONCURRENT_CHUNKS: usize = 8;
 
-/// Where a file has lost chunks. Internal and unstable.
+/// Which storage pools have lost chunks of a file, and which still have all of them. Internal and
+/// unstable.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Damage {
@@ -41,9 +42,9 @@ impl Client {
         let page_length = page.chunks.len().max(1);
         let (manifest, _) = self.complete_manifest(page, None).await?;
 
-        // Collect the chunks that need an individual check. The blocks that store the manifest
-        // always do. Content chunks are graded with one query per page, and need a check only if
-        // their page has a lost chunk.
+        // Collect the chunks that may be lost, to check them one by one. Always include the chunks
+        // that store the manifest. For the file's content, ask the metadata nodes about one page of
+        // the chunk list at a time, and include a page only if they report a lost chunk in it.
         let mut content = Vec::from_iter(all_chunks(&manifest));
         let mut suspects = content.split_off(manifest.chunks().len());
         for (number, page) in content.chunks(page_length).enumerate() {
@@ -87,8 +88,9 @@ impl Client {
 
         let mut lost_in = Vec::new();
         for view in views {
-            // Ask the disks before believing the grade: a chunk that has been repaired is still
-            // graded as lost until the repair of its whole placement group is complete.
+            // The metadata says that the chunk is lost, but confirm that with the disks. A repaired
+            // chunk is still reported as lost until the repair of its whole placement group is
+            // complete.
             match self
                 .inner
                 .check_chunk_durability(view.pool, chunk, length, Ack::Quorum)
@@ -192,7 +194,8 @@ impl ClientInner {
             .map
             .read_targets(&topology, row, usize::from(chunk.0[31]))
         {
-            // A slot that is moving between two disks counts once.
+            // While a replica or shard is being moved, both its old and its new disk may attest to
+            // it. Count it only once.
             if slots.contains(&place.slot) {
                 continue;
             }

@@ -58,7 +58,8 @@ struct CombinerState<I, O> {
     /// Number of times that the queue was flushed. A timer compares it to detect that the calls it
     /// was started for have already been sent.
     flushes: u64,
-    /// Number of calls that are expected to join, and until when.
+    /// How many more calls are expected to join the queue, and the time at which the queue stops
+    /// waiting for them.
     expected: (usize, Instant),
 }
 
@@ -232,7 +233,8 @@ mod tests {
 
     use super::*;
 
-    /// Doubles its items, and has no result for 13.
+    /// A test fixture whose batches return twice each input number. The input 13 gets no reply, to
+    /// test a call that a batch leaves unanswered.
     struct Doubler {
         combiner: Arc<Combiner<u32, u32>>,
         batches: Arc<Mutex<Vec<Vec<u32>>>>,
@@ -262,7 +264,8 @@ mod tests {
             Box::pin(self.combiner.join(n, bytes, || sender))
         }
 
-        /// Starts as many single calls as may be in flight.
+        /// Starts `MAX_UNBATCHED_CALLS` calls and keeps them in flight, so that further calls are
+        /// queued for a batch.
         fn occupy(&self) -> Vec<JoinOutcome<u32>> {
             (0..MAX_UNBATCHED_CALLS)
                 .map(|_| self.call(0, 1).now_or_never().expect("no wait"))

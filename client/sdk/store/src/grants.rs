@@ -23,7 +23,7 @@ pub(crate) struct ChunkOrigin {
 }
 
 impl ChunkOrigin {
-    /// Returns a chunk of a file with its origin.
+    /// Returns the id of the file's chunk with this number, and that chunk's position in the file.
     pub(crate) fn chunk_with_origin(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
         (
             manifest.chunks()[number],
@@ -59,7 +59,8 @@ struct GrantCache {
 pub(crate) struct ReadGrants {
     /// Whether this client's role needs grants. False for an operator.
     pub(crate) role_needs_grants: bool,
-    /// Whether the cluster enforces grants, if known. Clients that act for access keys share it.
+    /// Whether the cluster requires read grants, or `None` if that is not known yet. A gateway has
+    /// one client per S3 access key, and all of them share this value.
     are_enforced: Arc<Mutex<Option<bool>>>,
     cache: Mutex<GrantCache>,
     /// Held while a grant is requested, so that the chunks of one download share the request.
@@ -95,7 +96,8 @@ impl ReadGrants {
         }
     }
 
-    /// Returns an empty cache for another caller of the same cluster.
+    /// Returns a copy without any cached grants, for a client that acts for another caller. The
+    /// copy still shares the knowledge of whether the cluster enforces grants.
     pub(crate) fn clone_with_empty_cache(&self) -> Self {
         let (cache, requesting) = Default::default();
         Self {

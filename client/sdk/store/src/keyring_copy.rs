@@ -105,7 +105,8 @@ impl<'a> KeyringCopy<'a> {
         file.lock().map(|()| file)
     }
 
-    /// Replaces the copy, unless that would lose a key or go back to an earlier version.
+    /// Saves `bytes` as the local copy of the keyring. Does nothing if that would lose a key or go
+    /// back to an earlier version.
     pub(crate) fn update(&self, bytes: &[u8], key: &ReaderKey) -> io::Result<()> {
         let _lock = self.lock()?;
         let next = Keyring::read(bytes, self.bucket.as_str()).ok_or(ErrorKind::InvalidData)?;

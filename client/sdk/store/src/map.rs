@@ -158,7 +158,8 @@ impl TopologyCache {
             .record(disk, bytes, took, Instant::now());
     }
 
-    /// Records a read that was cancelled after `took`. Ignores it if it had not yet reached the hedge delay.
+    /// Records the latency of a read that was cancelled after `took`. The read is ignored unless it
+    /// had already lasted for the hedge delay, the time after which a read is considered slow.
     pub(crate) fn record_cancelled_read(&self, disk: DiskId, bytes: u32, took: Duration) {
         let mut known = self.lock();
         if took >= known.latency.hedge_delay(bytes) {
@@ -207,7 +208,8 @@ impl TopologyCache {
             });
         let mut places = known.ranked_targets(topology, places);
 
-        // Try the destination of a moving slot after the other responsive disks.
+        // A disk to which the data is still being moved may not have it yet, so try it after the
+        // other responsive disks.
         places
             .iter_mut()
             .for_each(|p| p.is_move_destination = p.moving && row.slots.contains(&p.disk));
@@ -217,8 +219,9 @@ impl TopologyCache {
 }
 
 impl TopologyView {
-    /// Resolves each `(slot, disk, moving)` to a target. Sorts healthy targets first, then slow,
-    /// then unresponsive.
+    /// Looks up the node address and the health of each disk in `places`. Each item is a slot
+    /// number, its disk, and whether the slot's data is being moved. Returns healthy disks first,
+    /// then slow ones, then unresponsive ones.
     fn ranked_targets(
         &self,
         topology: &Topology,
@@ -251,7 +254,8 @@ impl TopologyView {
     }
 }
 
-/// A slot, with the disk and node that serve it.
+/// Where to read or write one replica or shard: its position in the replica set (its slot), its
+/// disk, and that disk's node.
 #[derive(Debug, Clone)]
 pub(crate) struct SlotTarget {
     pub(crate) slot: u8,

@@ -261,8 +261,9 @@ impl Client {
             .await
     }
 
-    /// Adds a name, a noncurrent version or a pin to a stored file, keeping its timestamps from another
-    /// cluster.
+    /// Recreates a reference to a stored file as it was in another cluster, with its original
+    /// timestamps. The reference is an object name, a noncurrent version, or a pin that keeps an
+    /// unnamed file.
     ///
     /// # Errors
     ///

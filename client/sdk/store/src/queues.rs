@@ -60,7 +60,7 @@ pub(crate) enum WriteAttempt {
 pub(crate) type BucketAndName = (BucketName, ObjectName);
 pub(crate) type ResolveResult = Result<ResolvedObject, RpcError>;
 
-/// One combiner for each kind of call that can be batched.
+/// The queues that combine concurrent calls into batches. There is one queue for each kind of call.
 pub(crate) struct BatchQueues {
     pub(crate) puts: Arc<Combiner<SmallPut, BatchPutOutcome>>,
     pub(crate) reads: Arc<Combiner<SmallRead, Bytes>>,

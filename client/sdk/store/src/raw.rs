@@ -39,8 +39,8 @@ impl Client {
         .await
     }
 
-    /// Returns a page of versions with everything that a copy needs, and whether more follow.
-    /// Internal and unstable.
+    /// Returns a page of object versions, each with all the metadata needed to copy it elsewhere,
+    /// and whether more pages follow. Internal and unstable.
     #[doc(hidden)]
     pub async fn version_records(
         &self,
@@ -83,7 +83,8 @@ impl Client {
 
         match (self.inner.resolve_version(&wanted, false).await, entry.kind) {
             (Ok(FoundVersion::Object(found, info)), _) => {
-                // Leave out a retention that merely repeats the bucket's rule.
+                // Omit the version's retention if it is the same as the one that follows from the
+                // bucket's retention rule.
                 let bucket_retention = record
                     .properties
                     .lock

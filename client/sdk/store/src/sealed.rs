@@ -65,7 +65,8 @@ fn parse_keyring(bytes: &[u8], bucket: &BucketName) -> Result<Keyring, RpcError>
 }
 
 impl ReaderKey {
-    /// Returns the [`Keyring::keyring_signing_key`] of the buckets that this key owns.
+    /// Returns the public signing key derived from this reader key. It is the [`Keyring::signer`]
+    /// of each bucket that this reader owns.
     pub fn owner_key(&self) -> wmall_rbft::PublicKey {
         keyring_signing_key(self).public()
     }
@@ -435,8 +436,10 @@ impl Client {
                 .into());
             }
             KeyringChange::RequireBinding => {
-                // Append the marker of a strict keyring. Then repeat the current secret and its
-                // derived key, because writers encrypt with the last entries.
+                // Append the pair of entries that marks the keyring as strict, so that readers
+                // reject objects that are not bound to their names. Writers encrypt with the last
+                // entries in the list, so append the current secret and its derived key again after
+                // the marker.
                 let anchor = wmall_base::random::bytes();
                 let current = secrets[secrets.len() - 2..].to_vec();
                 secrets.extend(

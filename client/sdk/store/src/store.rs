@@ -106,7 +106,8 @@ pub(crate) struct ClientInner {
 #[derive(Clone, Copy)]
 struct MetadataWait {
     since: Instant,
-    /// When the cluster map arrived, if the request has not followed yet.
+    /// When the refreshed cluster map arrived. Set only between that refresh and the next request,
+    /// which may share the refresh's timeout.
     map_at: Option<Instant>,
 }
 

@@ -46,7 +46,8 @@ impl Client {
         }
     }
 
-    /// Returns what a move would do. This scans the selected objects.
+    /// Previews moving objects to another pool, without moving anything. This scans the selected
+    /// objects.
     pub async fn plan_move(&self, request: &MoveRequest) -> Result<MovePlan, ClientError> {
         let mut plan = MovePlan::default();
         let mut next = Some(Cursor::default());
@@ -129,9 +130,9 @@ impl Client {
         Ok(files)
     }
 
-    /// Returns the time since which a bucket's history is continuous. Earlier writes may be missing
-    /// from the bucket. Returns 0 instead if the calling user's mirror named `mirror` has completed
-    /// a pass since that time.
+    /// Returns a time before which the bucket may have lost writes, for example in a metadata
+    /// restore. Returns 0 instead if the calling user's mirror named `mirror` has completed a run
+    /// over the bucket since that time.
     ///
     /// Internal and unstable.
     #[doc(hidden)]
@@ -194,7 +195,8 @@ impl Client {
             .await
     }
 
-    /// Reports the progress of a bucket's mirror or, with `None`, that it is retired.
+    /// Tells the metadata nodes the progress of the mirror `name`, a process that keeps a copy of
+    /// `bucket`. If `report` is `None`, tells them to stop monitoring that mirror.
     pub async fn report_mirror(
         &self,
         bucket: BucketName,

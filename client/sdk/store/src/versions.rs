@@ -136,7 +136,8 @@ impl Client {
             .await
     }
 
-    /// Returns a bucket's versioning.
+    /// Returns a bucket's versioning setting, which says whether it keeps earlier versions of its
+    /// objects.
     pub async fn versioning(&self, bucket: BucketName) -> Result<Versioning, ClientError> {
         let reply = self
             .read_if_versions_supported(Query::Versioning(bucket))
@@ -154,7 +155,8 @@ impl Client {
         Ok(self.versioning(bucket.clone()).await?.protects(&rules))
     }
 
-    /// Returns a bucket's rights. Needs the scope `admin`.
+    /// Returns the access rights that a bucket grants to users and anonymous callers. Needs the
+    /// scope `admin`.
     pub async fn sharing(&self, bucket: BucketName) -> Result<Sharing, ClientError> {
         let reply = self
             .read_if_versions_supported(Query::Sharing(bucket))
@@ -166,7 +168,8 @@ impl Client {
         })
     }
 
-    /// Returns one of a bucket's documents.
+    /// Returns a bucket setting that is stored as text, such as its CORS rules, or `None` if it is
+    /// not set.
     pub async fn document(
         &self,
         bucket: BucketName,

@@ -70,7 +70,8 @@ impl TransferWindows {
             .clone()
     }
 
-    /// Runs a transfer once it fits in the node's window.
+    /// Waits until the node's limit on bytes in flight has room for `bytes` more, and then runs
+    /// `transfer`. Small transfers and those over loopback do not wait.
     pub(crate) async fn run<T, E>(
         &self,
         target: &Target,

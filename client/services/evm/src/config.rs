@@ -28,7 +28,8 @@ pub struct Config {
     pub rpc_file: PathBuf,
     /// Whether the URL may use plain HTTP beyond loopback.
     pub allow_plain_http: bool,
-    /// Whether a signer also relays, and pays the gas.
+    /// Whether a signer also acts as a relay: it submits the committee's signatures to the token
+    /// contract, and pays the gas for that.
     pub relay: bool,
     /// The highest price of gas.
     pub max_fee_gwei: u64,

@@ -63,7 +63,8 @@ pub struct Daemon {
 #[derive(Clone)]
 struct DaemonHealth {
     role: Role,
-    /// The problems in the last pass of each task, or why that pass failed.
+    /// The outcome of each task's latest run, by task name. `Ok` lists the problems that did not
+    /// stop the run, and `Err` has the error that did.
     tasks: watch::Sender<BTreeMap<&'static str, Result<Vec<String>, String>>>,
 }
 
@@ -159,8 +160,8 @@ impl Daemon {
         }
     }
 
-    /// Runs until shutdown is requested. A gateway saves its progress through the queues in
-    /// `directory`.
+    /// Runs the daemon until shutdown is requested. A gateway uses `directory` to save which
+    /// deposits and payouts it has processed.
     pub async fn run(&self, role: Role, directory: &Path, shutdown: Shutdown) -> Result<()> {
         let _lock = FolderLock::acquire(directory).map_err(invalid)?;
         let metrics = Metrics::of_process(role.name()).map_err(invalid)?;

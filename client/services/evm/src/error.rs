@@ -135,7 +135,8 @@ pub(crate) fn invalid(why: impl ToString) -> EvmError {
     EvmError::Invalid(why.to_string())
 }
 
-/// The failures of individual items, which did not stop the rest of a pass.
+/// Error messages for individual items, such as one deposit, whose failure did not stop the other
+/// items from being processed.
 #[derive(Debug, Default)]
 pub(crate) struct Problems(pub(crate) Vec<String>);
 

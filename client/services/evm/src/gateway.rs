@@ -68,8 +68,9 @@ impl<'a> Gateway<'a> {
         })
     }
 
-    /// Credits finalized deposits, pays withdrawals, and checks that the vault covers the attested
-    /// POINT. Returns the number of the finalized block.
+    /// Runs one iteration of the gateway's work. Mints POINT for finalized deposits, and pays
+    /// withdrawals. Also checks that the vault holds enough stablecoin to back the POINT that the
+    /// gateway has attested on the ledger. Returns the number of the finalized EVM block.
     pub(crate) async fn pass(
         &self,
         queue: &mut Queue,
@@ -100,8 +101,9 @@ impl<'a> Gateway<'a> {
         let owed = self.pay_queued(&mut queue.payouts, burnt, problems).await?;
 
         let unexplained = paid.saturating_sub(burnt.saturating_sub(self.vault.first_payout));
-        // Warn if `lost_payouts` exceeds the number of payouts that the ledger really lacks. The
-        // surplus would let a payout made with a stolen key go unnoticed.
+        // The setting `lost_payouts` says how many vault payouts are allowed to have no record on
+        // the ledger. Warn if it is higher than the real number, because a payout made with a
+        // stolen key could then go unnoticed.
         if unexplained < lost_payouts
             && queue.payouts.open.is_empty()
             && queue.payouts.next >= burnt
@@ -135,7 +137,8 @@ impl<'a> Gateway<'a> {
         let latest = self.contract.status(At::Latest).await?;
         let mut balance = latest.balance;
         for number in (final_deposits..latest.deposits).take(MAX_UNFINALIZED_DEPOSITS_CHECKED) {
-            // A reorganisation can remove the deposit meanwhile.
+            // Count an unreadable deposit as 0. It is not final, so a reorganisation of the EVM
+            // chain may have removed it.
             let units = self
                 .contract
                 .deposited(number, At::Latest)
@@ -201,8 +204,8 @@ impl<'a> Gateway<'a> {
             let payout = payout.ok_or_else(|| not_found("no validator proves a queued payout"))?;
             let id = payout_id(&payout.holder, payout.units, &payout.reference);
             let is_final = self.contract.is_paid(id, At::Finalized).await?;
-            // A reference without an address means that the gateway's staff has paid by other
-            // means.
+            // Nothing is left to do if the payout is final, or if the withdrawal's reference has no
+            // EVM address. The latter means that the gateway's staff has paid by other means.
             let Some(to) = payee_in(&payout.reference).filter(|_| !is_final) else {
                 cursor.open.remove(&number);
                 continue;
@@ -334,8 +337,9 @@ impl<'a> Gateway<'a> {
             Ok(_) if status.balance < owed.saturating_add(*units) => {
                 Err(invalid("earlier payouts need the vault's coins"))
             }
-            // `AlreadyDone` means that the vault has paid, but the ledger was restarted as a
-            // successor chain and lost the burn. The POINT must still be burnt.
+            // `AlreadyDone` means that the vault has already paid this withdrawal. The ledger was
+            // then restarted as a successor chain without the block that burnt the withdrawn POINT,
+            // so that POINT must be burnt again.
             Ok(_) | Err(EvmError::Reverted(Revert::AlreadyDone)) => {
                 Ok(PayoutDecision::Pay { calldata: call })
             }

@@ -11,7 +11,7 @@ use crate::abi::to_address;
 use crate::error::{EvmError, Result, invalid};
 
 const KEY_FILE_HEADER: &str = "wmall evm secret key 1";
-/// Solidity adds this to the recovery id.
+/// The number that Ethereum adds to an ECDSA recovery id to form a signature's `v` byte.
 pub(crate) const RECOVERY_OFFSET: u8 = 27;
 
 /// The secret key of an account on an EVM chain.

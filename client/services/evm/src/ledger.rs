@@ -21,7 +21,8 @@ pub(crate) fn not_found(why: &str) -> EvmError {
     ChainError::NotFound(why.into()).into()
 }
 
-/// Returns the bridge, verified by a proof.
+/// Returns the ledger's record of the EVM bridge, including its token contract and its committee of
+/// signers. The result is verified by a proof.
 pub async fn bridge(chain: &ChainClient) -> Result<Bridge> {
     chain
         .latest_entry(&BRIDGE, &())

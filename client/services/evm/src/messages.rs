@@ -13,17 +13,20 @@ use crate::key::recover_signer_address;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Message<'a> {
-    /// The committee with this number approves a transfer.
+    /// Approves minting tokens for a transfer from the ledger. `committee` is the sequence number
+    /// of the approving committee.
     Mint {
         committee: u64,
         transfer: &'a Outbound,
     },
-    /// Hands the token over to the committee of `mandate`. Valid until the deadline.
+    /// Gives control of the token contract to the new committee that `mandate` appoints. Valid
+    /// until `deadline_s`.
     Handover {
         mandate: &'a Mandate,
         deadline_s: u64,
     },
-    /// Ends the token's pause with this number.
+    /// Resumes the paused token contract. Pauses are numbered, and the message is valid only for
+    /// the pause numbered `pause`.
     Resume { committee: u64, pause: u64 },
 }
 
@@ -37,7 +40,8 @@ pub(crate) fn encode_signer_addresses(mandate: &Mandate) -> Vec<u8> {
     ))
 }
 
-/// Returns the hash by which the token names its committee.
+/// Hashes a committee's mandate: its signers and limits. The token contract stores this hash to
+/// identify its current committee.
 pub(crate) fn mandate_hash(ledger: [u8; 32], mandate: &Mandate) -> [u8; 32] {
     Message::Handover {
         mandate,

@@ -1,4 +1,5 @@
-//! Carries the committee's signatures from the ledger to the token. A relay is not trusted, and only pays for gas.
+//! The relay reads the bridge committee's signatures from the ledger, and submits them to the token
+//! contract on the EVM chain. It need not be trusted, and only pays for gas.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -40,8 +41,9 @@ pub async fn approvals(chain: &ChainClient, bridge: &Bridge, transfer: &Outbound
     }))
 }
 
-/// Sends the token everything that a quorum has signed. `only` restricts the mints to one transfer,
-/// and skips any handover. A later pass resends anything that a reorganisation has undone.
+/// Submits to the token contract every message that a quorum of the committee has signed. If `only`
+/// is given, mints only that transfer, and skips any handover to a new committee. If a
+/// reorganisation of the EVM chain undoes a submission, a later call sends it again.
 pub async fn relay(
     chain: &ChainClient,
     wallet: &Wallet,
@@ -129,7 +131,7 @@ pub async fn relay(
             Ok(_) => done.sent += 1,
             Err(EvmError::Reverted(Revert::Expired)) => {}
             Err(EvmError::Reverted(Revert::OutsideLimits | Revert::Paused)) => done.waiting += 1,
-            // Another relay was faster.
+            // The failure is harmless, because another relay has already minted this transfer.
             Err(_) if token.is_minted(transfer.id, At::Latest).await? => {}
             Err(why @ (EvmError::Reverted(_) | EvmError::Failed(_))) => {
                 problems.add(format!("transfer {}: {why}", transfer.id))

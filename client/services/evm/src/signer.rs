@@ -1,4 +1,6 @@
-//! A member of the committee. Each pass compares the ledger with one finalized EVM block, and attests what is missing.
+//! A signer is a member of the EVM bridge's committee. It repeatedly compares the ledger with the
+//! latest finalized EVM block, and submits the attestations that the ledger still lacks, such as
+//! that tokens were minted or burnt.
 
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::evm::{
@@ -27,7 +29,8 @@ pub struct Signer<'a> {
     pub(crate) wallet: &'a Wallet,
 }
 
-/// Both chains, as one pass sees them.
+/// The state of the bridge on the ledger and on the EVM chain, as read at the start of one
+/// iteration of the signer's loop.
 struct BridgeSnapshot<'a> {
     bridge: Bridge,
     token: TokenContract<'a>,
@@ -74,8 +77,9 @@ impl Signer<'_> {
         submit(self.chain, self.key, Act::Attest(all).body()).await
     }
 
-    /// Endorses the handover to the next committee, or attests that the token has installed that
-    /// committee.
+    /// Votes on a pending change of the bridge's committee. Until the token contract has switched
+    /// to the new committee, the vote approves the switch. Afterwards, it tells the ledger that the
+    /// switch has happened.
     async fn attest_handover(
         &self,
         BridgeSnapshot { bridge, status, .. }: &BridgeSnapshot<'_>,
@@ -106,8 +110,9 @@ impl Signer<'_> {
                     deadline_s: bridge.handover_deadline_s(),
                 },
             );
-            // Endorse only with the EVM key that the mandate lists. An unusable endorsement would
-            // prevent the council from correcting the appointment.
+            // Approve the handover only if this signer's EVM key is the one listed in its
+            // committee's mandate. An approval signed with another key would be unusable, yet would
+            // prevent the council from correcting its appointment of the next committee.
             self.attestation_if_not_yet_voted(Attestation::Endorse { signature }, own)
                 .await?
                 .filter(|_| own.signers.contains(&self.signatory()))
@@ -127,7 +132,9 @@ impl Signer<'_> {
         self.attest(Vec::from_iter(attestation)).await
     }
 
-    /// Attests that each open transfer is minted or expired, or else approves it.
+    /// Votes on each unfinished transfer from the ledger to the EVM chain. Reports that its tokens
+    /// were minted, or that its deadline has passed. If neither is the case, signs an approval to
+    /// mint them.
     async fn attest_transfers(
         &self,
         BridgeSnapshot {
@@ -290,7 +297,8 @@ impl Signer<'_> {
         let token = TokenContract::open(&self.wallet.node, token).await?;
         for _ in 1..PAUSE_ATTEMPTS {
             match token.pause(self.wallet).await {
-                // The signer's own relay has taken the nonce.
+                // This signer's relay task sends with the same EVM key, and may have used the nonce
+                // first. Wait and retry.
                 Err(EvmError::InDoubt { .. } | EvmError::Rejected(_)) => {
                     tokio::time::sleep(std::time::Duration::from_secs(1)).await
                 }

@@ -44,8 +44,9 @@ pub struct TokenStatus {
 }
 
 impl TokenStatus {
-    /// Returns the minted units that no WMALL on the ledger backs. `bridge` must have been read
-    /// after this status.
+    /// Returns the amount that the token contract has minted beyond the WMALL that the ledger has
+    /// sent to it. `bridge` must have been read after this status, or a recent valid mint could be
+    /// counted.
     pub fn unbacked(&self, bridge: &Bridge) -> u64 {
         self.minted
             .saturating_sub(bridge.minted.saturating_add(bridge.pending))
@@ -173,7 +174,8 @@ impl<'a> TokenContract<'a> {
             .await
     }
 
-    /// Mints a transfer with a quorum's signatures, in the order of their signers.
+    /// Mints the tokens for a transfer from the ledger. `signatures` holds the concatenated
+    /// signatures of a quorum of the committee, ordered by signer.
     pub async fn mint(
         &self,
         wallet: &Wallet,

@@ -30,7 +30,8 @@ const LISTING_PARAMETERS: NameList = "continuation-token delimiter encoding-type
 /// write that has one is rejected.
 const UNSUPPORTED_WRITE_HEADERS: [&str; 2] = ["content-range", "if-unmodified-since"];
 
-/// Returns an operation's own parameters and headers.
+/// Returns the query parameters and headers that an S3 operation accepts in addition to those
+/// common to all operations.
 fn accepted_parameters_and_headers(operation: &str) -> (NameList, &'static [NameList]) {
     match operation {
         "CreateBucket" => ("", &["bucket-object-lock-enabled object-ownership"]),
@@ -51,7 +52,8 @@ fn accepted_parameters_and_headers(operation: &str) -> (NameList, &'static [Name
         "ListObjects" | "ListObjectsV2" | "ListObjectVersions" | "ListMultipartUploads" => {
             (LISTING_PARAMETERS, &["optional-object-attributes"])
         }
-        // Clients start a multipart copy with the headers of the copy.
+        // Clients that copy an object in parts also send the `CopyObject` headers when they start
+        // the upload.
         "CreateMultipartUpload" => ("uploads", &[COPY_HEADERS, LOCK_HEADERS]),
         "UploadPart" => ("partNumber uploadId", &[]),
         "UploadPartCopy" => ("partNumber uploadId", &[COPY_HEADERS, "copy-source-range"]),
@@ -128,7 +130,8 @@ pub(crate) fn check_parameters_and_headers(
 
     for name in headers.keys().map(http::HeaderName::as_str) {
         let is_accepted = match name.strip_prefix("x-amz-") {
-            // The guard admits these headers only with a value that turns their feature off.
+            // These headers belong to unsupported features. Accept them, because `guard.rs` has
+            // already rejected every value except one that turns the feature off.
             Some(_)
                 if UNSUPPORTED_HEADERS
                     .iter()

@@ -16,7 +16,8 @@ use crate::conditions::header;
 use crate::config::{ConfigFile, Limits};
 use crate::memory::{MemoryBudget, MemoryShare};
 
-/// A caller may use this much time's worth of its rate limit at once without being delayed.
+/// The size of the burst that a caller may send without being delayed, as a duration. Multiplied by
+/// the caller's rate limit, it gives the burst in requests or bytes.
 const BURST_ALLOWANCE: Duration = Duration::from_secs(1);
 /// How long a request may be delayed to keep its caller within its rate. Stock clients give up after a few rejections.
 const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(2);

@@ -89,8 +89,9 @@ impl Weighter<CacheKey, Buffers> for SizeWeighter {
     }
 }
 
-/// Creates a cache that keeps half of its size for new entries. By default it keeps 3%, which can be less than a
-/// chunk, and then a full cache admits no chunk.
+/// Creates the chunk cache, with half of its capacity reserved for new entries. The cache library's
+/// default of 3% can be smaller than one chunk, in which case a full cache would never accept
+/// another chunk.
 #[expect(
     clippy::expect_used,
     reason = "the options are constant, apart from the capacities"

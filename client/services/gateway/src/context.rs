@@ -69,7 +69,8 @@ pub(crate) struct RequestContext {
     /// Why the request body was rejected. `s3s` would report it as an internal error.
     pub(crate) body_error: Mutex<Option<S3Error>>,
     pub(crate) origin: Origin,
-    /// Notified by an operation that has passed its checks and may take long.
+    /// Notified when the S3 operation has passed its checks and starts work that may take long.
+    /// From then on, the gateway may begin the response early to keep the client from timing out.
     pub(crate) long_operation_started: Notify,
     /// Set if the request exceeded one of its caller's limits.
     pub(crate) is_throttled: AtomicBool,

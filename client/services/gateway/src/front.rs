@@ -1,4 +1,5 @@
-//! Passes each request through the gateway's own checks to `s3s`, and accounts for the response.
+//! Runs the gateway's own checks on each request, passes it to the S3 protocol library `s3s`, and
+//! records the response in the metrics and the access log.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -208,9 +209,9 @@ impl Frontend {
             _ => BodyKind::Xml,
         };
 
-        // `guard::check` must run first, because it adds headers against which the body is checked.
-        // Its error is returned only after the body has been wrapped, because the wrapper reads and
-        // discards the body of a rejected request.
+        // `guard::check_request` must run first, because it adds headers against which the body is
+        // checked. Its error is returned only after the body has been wrapped, because the wrapper
+        // reads and discards the body of a rejected request.
         let signed = guard::check_request(&mut head.headers, &query, &self.gateway.region);
         let body = request_body::wrap_with_checks(body, &head.headers, &content, call.clone())?;
         if self.gateway.is_rejected.load(Relaxed) {
@@ -221,7 +222,8 @@ impl Frontend {
         if is_form {
             return Box::pin(s3::form::upload(call, &head, body)).await;
         }
-        // The guard may have copied a form's content type from the query into the headers.
+        // Check again for an HTML form upload. `guard::check_request` copies some query parameters
+        // into the headers, which may have given the request a form's content type.
         if s3::form::is_form(&head) {
             return Err(s3_error!(
                 InvalidRequest,

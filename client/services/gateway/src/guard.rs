@@ -165,7 +165,8 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
     };
 
     let scope: Vec<&str> = credential.unwrap_or_default().split('/').collect();
-    // Clients ask for a bucket's region with a signature for the default region.
+    // A client that asks for a bucket's region (`?location`) does not know it yet, and signs for
+    // the default region `us-east-1`.
     let is_accepted_region = |signed: &str| {
         signed == region || (signed == "us-east-1" && query.get("location").is_some())
     };
@@ -179,7 +180,8 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
     let must_be_signed = |name: &&str| {
         *name == "host" || (name.starts_with("x-amz-") && *name != "x-amz-content-sha256")
     };
-    // `s3s` leaves a value that is not text out of the signature.
+    // A header counts as signed only if its values are valid UTF-8, because `s3s` skips other
+    // values when it verifies the signature.
     let is_covered = |name: &str| {
         signed.unwrap_or_default().split(';').any(|s| s == name)
             && headers

@@ -1,4 +1,5 @@
-//! The HTML index of a prefix. Clients parse it line by line, so each link has only a relative `href`.
+//! Serves an HTML page that lists the objects under a prefix, like a directory listing. Clients
+//! parse the page line by line, so each link has only a relative `href`.
 
 use std::sync::Arc;
 

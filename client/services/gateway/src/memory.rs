@@ -16,7 +16,8 @@ use tokio::sync::Notify;
 pub(crate) const NEW_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a transfer that has already begun waits for memory.
 pub(crate) const RUNNING_TRANSFER_TIMEOUT: Duration = Duration::from_secs(50);
-/// Leases up to this size may skip the queue of the caller's waiting transfers.
+/// A request for at most this many bytes of memory need not queue behind the same caller's other
+/// waiting transfers.
 const MAX_SMALL_LEASE_BYTES: u64 = 2 << 20;
 
 #[derive(Default)]
@@ -93,8 +94,9 @@ impl MemoryShare {
         };
         let fits = match need {
             LeasePriority::Spare => held_by_group <= left / 2 && left >= self.memory.total / 8,
-            // Anonymous callers share one limit. The extra weight on this caller's own memory
-            // restricts one IP address to half of what the other anonymous callers leave unused.
+            // All anonymous callers share one memory limit. This caller's own memory is counted
+            // several times against that limit, so that one IP address gets at most half of what
+            // the other anonymous callers leave unused.
             LeasePriority::Required if self.is_anonymous => held_by_group + 4 * held <= max_held,
             LeasePriority::Required => held <= max_held,
         };
@@ -136,7 +138,8 @@ impl MemoryShare {
         })
     }
 
-    /// Takes `bytes` only while the caller uses little of its share.
+    /// Reserves `bytes` for optional work, such as reading ahead, without waiting. Returns `None`
+    /// unless the caller uses only a small part of the memory that it is allowed.
     pub(crate) fn try_take_spare(self: &Arc<Self>, bytes: u64) -> Option<Lease> {
         self.try_add(bytes, LeasePriority::Spare).then(|| Lease {
             share: self.clone(),

@@ -80,7 +80,8 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
             .await
             .map_err(|e| format!("cannot listen on {}: {e}", config.listen))?;
 
-        // Leave file descriptors for everything else.
+        // Let connections use at most three quarters of the open-file limit, so that the rest of
+        // the process can still open files and sockets.
         let connections = (file_limit as usize * 3 / 4).min(server::MAX_CONNECTIONS);
         let gateway = Arc::new(Gateway::new(
             store.clone(),

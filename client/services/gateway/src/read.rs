@@ -75,8 +75,8 @@ impl S3Route for ReadRoute {
         call.identify_and_admit_caller(request.credentials.as_ref())
             .await?;
 
-        // Anonymous requests skip the strict check, because browsers and proxies add their own
-        // parameters and headers.
+        // Do not reject an anonymous request for unknown parameters or headers, because browsers
+        // and proxies add their own.
         if call.session.get().is_none() {
             return Ok(());
         }
@@ -184,7 +184,8 @@ async fn manifest_or_proof(
     Ok(response)
 }
 
-/// Returns the stored headers, with the overrides of a signed request.
+/// Returns the HTTP headers that are stored with an object. A signed request can override them with
+/// `response-*` query parameters.
 fn content_headers(
     call: &RequestContext,
     query: &Query,

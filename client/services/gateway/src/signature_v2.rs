@@ -39,7 +39,8 @@ pub(crate) fn is_valid(secret: &str, message: &[u8], signature: &str) -> bool {
 struct ClaimedSignature<'a> {
     key: &'a str,
     signature: &'a str,
-    /// The date or the expiry, as it is signed.
+    /// The request's date, or a presigned URL's expiry time, exactly as it appears in the string to
+    /// sign.
     time: &'a str,
 }
 

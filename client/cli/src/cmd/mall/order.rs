@@ -1,4 +1,5 @@
-//! `wmall order`: the steps of an order, its listings, and its delivery address.
+//! `wmall order`: moves an order through its steps, such as shipping and refunding, lists orders,
+//! and shows an order's delivery address.
 
 mod address;
 

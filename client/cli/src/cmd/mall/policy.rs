@@ -309,8 +309,8 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                 location: location.clone().unwrap_or(current.location),
             });
 
-            // The first method is the default. With `--default`, this stable sort moves the named
-            // method to the front.
+            // The first delivery method in the list is the shop's default. With `--default`, this
+            // stable sort moves the named method to the front.
             policy
                 .methods
                 .sort_by_key(|method| default && method.name != *name);

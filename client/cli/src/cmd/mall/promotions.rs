@@ -1,4 +1,5 @@
-//! `wmall mall sale` and `wmall mall coupon`.
+//! `wmall mall sale` and `wmall mall coupon`: manage a shop's temporary sale prices and its
+//! coupons.
 
 use wmall_chain_runtime::Part;
 use wmall_chain_runtime::mall::{Act, Coupon, Discount, IssuedCoupon, Markdown, Query, SalePrice};
@@ -55,8 +56,9 @@ pub(crate) struct CouponArgs {
 }
 
 impl CouponArgs {
-    /// Applies the given options over the existing coupon's terms. Returns `None` if the result
-    /// lacks a discount or an expiry time.
+    /// Builds a coupon from the command-line options. Unless `--reset` is given, an omitted option
+    /// keeps its value from `known`, the existing coupon. Returns `None` if the result lacks a
+    /// discount or an expiry time.
     fn build_coupon(&self, known: Option<&Coupon>) -> Option<Coupon> {
         let known = known.filter(|_| !self.reset);
         Some(Coupon {

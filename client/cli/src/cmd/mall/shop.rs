@@ -163,8 +163,8 @@ pub(crate) enum MallCommand {
     Rating(RatingArgs),
 }
 
-/// Checks that the address bucket exists, and warns if it keeps deleted objects. The check is
-/// skipped if the merchant has no access to the store.
+/// Checks that the bucket for buyers' delivery addresses exists, and warns if it would keep an
+/// address after deletion. The check is skipped if the merchant has no access to the store.
 async fn check_address_bucket(context: &Context, name: &BucketName) -> Outcome {
     let Ok(store) = context.connect().await else {
         return Ok(());

@@ -44,8 +44,8 @@ pub(crate) fn reject_format_1_disk(disk: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Prints the result of `check-config`. `checked` is the configuration error, or whether the node is already
-/// initialised.
+/// Prints the result of `check-config`. `checked` is `Err` if the configuration is invalid,
+/// `Ok(false)` if it is valid but the node still needs `init`, and `Ok(true)` otherwise.
 pub(crate) fn report_config_check(
     file: &Path,
     role: &str,

@@ -1,4 +1,5 @@
-//! `wmall config show`, and `show-config` of the roles: each setting in effect, and its source.
+//! `wmall config show`, and the `show-config` subcommand of each kind of node. They print every
+//! setting in effect and where its value comes from.
 
 use clap::Subcommand;
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! `wmall pool` and `wmall bucket`.
+//! `wmall pool` and `wmall bucket`: manage storage pools and buckets.
 
 mod pools;
 

@@ -1,4 +1,4 @@
-//! `wmall file` and `wmall chunk`.
+//! `wmall file` and `wmall chunk`: show how a file or a chunk is stored.
 
 use clap::Subcommand;
 use schemars::JsonSchema;

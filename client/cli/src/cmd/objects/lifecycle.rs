@@ -1,4 +1,5 @@
-//! `wmall bucket move` and `wmall bucket lifecycle`.
+//! `wmall bucket move` and `wmall bucket lifecycle`: move objects to another pool, and manage the
+//! rules that move or expire objects automatically.
 
 use std::time::Duration;
 
@@ -105,16 +106,19 @@ pub(crate) enum LifecycleCommand {
     },
 }
 
-/// What a move would do, and how full it would make the cluster.
+/// What moving objects to another pool would do, and how full it would make the cluster.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 pub(crate) struct MoveForecast {
     #[serde(flatten)]
     plan: MovePlan,
-    /// The highest completeness ratio during the move, in millionths.
+    /// How full the cluster would be at its fullest point during the move: its completeness ratio,
+    /// in millionths.
     peak_ppm: u64,
-    /// The ratio once the old pieces are deleted, in millionths.
+    /// How full the cluster would be after the move, once the pieces in the old pool are deleted:
+    /// its completeness ratio, in millionths.
     final_ppm: u64,
-    /// Whether the move pauses at its peak, to leave room for users.
+    /// Whether the move would have to pause when the cluster is fullest, to leave free space for
+    /// users' uploads.
     waits_for_space: bool,
 }
 

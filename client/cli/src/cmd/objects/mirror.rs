@@ -228,7 +228,8 @@ async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &Mirro
     report_pass(context, &summary, args)
 }
 
-/// Prints the summary of a pass. Returns an error if any object failed.
+/// Prints what one run of the mirror copied, removed and skipped. Returns an error if any object
+/// failed.
 fn report_pass(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcome {
     let MirrorSummary {
         copied,
@@ -284,9 +285,9 @@ fn failure_hint(summary: &MirrorSummary, args: &MirrorArgs) -> String {
             .into();
     }
 
-    // Suggest copying data back only if the source has forgotten all of the destination's newer
-    // objects. Otherwise the newer data may be a bad write, and copying it back would replace the
-    // only good copy.
+    // The destination has objects that are newer than the source's. Suggest copying them back only
+    // if the source has lost its record of all of them, as after a metadata restore. Otherwise the
+    // newer data may be a bad write, and copying it back would replace the only good copy.
     if summary.forgotten < summary.newer {
         return "choose which data stays: `--if-newer keep` keeps the newer data of DEST, \
                 and `--if-newer replace` replaces it with the older data of SOURCE"

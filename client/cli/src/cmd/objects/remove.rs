@@ -1,4 +1,4 @@
-//! `wmall rm` and `undelete`.
+//! `wmall rm` and `wmall undelete`: remove objects, and restore removed objects.
 
 use std::ops::RangeInclusive;
 

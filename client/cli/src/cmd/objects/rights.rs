@@ -1,4 +1,4 @@
-//! `wmall bucket rights`.
+//! `wmall bucket rights`: manages which users may access a bucket's objects.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};

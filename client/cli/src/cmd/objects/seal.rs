@@ -85,7 +85,8 @@ pub(crate) struct Sealing {
     /// Id of the bucket's first key, which every later keyring also contains; null unless this
     /// client is a reader.
     lineage: Option<String>,
-    /// Which objects are bound to their names: `none`, `new` or `all`; null unless this client is a reader.
+    /// Which objects carry a MAC that ties their content to their name: `none`, `new` or `all`.
+    /// Null unless this client is one of the bucket's readers.
     binding: Option<&'static str>,
     /// The key that signed the keyring.
     owner_key: Option<Hex>,

@@ -1,4 +1,4 @@
-//! `wmall verify`.
+//! `wmall verify`: checks the integrity of a stored file.
 
 use wmall_client::{Source, VerifyReport};
 

@@ -101,7 +101,7 @@ pub(crate) enum BridgeCommand {
     },
 }
 
-/// This chain's connections.
+/// This chain's bridges to other chains, and the transfers across them that are not settled yet.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Bridges {
     peers: Vec<Peer>,
@@ -110,7 +110,8 @@ pub(crate) struct Bridges {
     links: Vec<wmall_chain_runtime::channels::Link>,
 }
 
-/// The result of one pass over the open transfers.
+/// How many transfers between two chains one run of the relay delivered, refunded or failed to
+/// process.
 #[derive(Default, Serialize, JsonSchema)]
 pub(crate) struct Relay {
     delivered: u64,
@@ -144,8 +145,9 @@ async fn relay_once(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Ou
         }
     }
 
-    // Call `follow_peer` only after relaying. It fails unless both chains have connected the
-    // bridge, and that must not block refunds, which need the bridge on only one chain.
+    // `follow_peer` updates one chain's record of the other chain's validators. Call it last,
+    // because it fails unless both chains have connected the bridge. That failure must not block
+    // refunds, which need the bridge on only one chain.
     one.follow_peer(other, key).await?;
     other.follow_peer(one, key).await?;
     Ok(counts)

@@ -67,7 +67,8 @@ pub(crate) enum ChannelCommand {
     Ls,
 }
 
-/// A channel of this client.
+/// A channel (a separate chain with its own members) for which this client has a configuration
+/// file.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Channel {
     name: String,

@@ -156,7 +156,8 @@ pub(crate) enum CredentialCommand {
     Show(PurposeArgs),
 }
 
-/// A purpose, with the names of its issuer's attributes.
+/// A purpose: a context, such as an offer or a poll, in which each credential holder has one
+/// pseudonym. Includes the names of the attributes that the credentials' issuer certifies.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ShownPurpose {
     #[serde(flatten)]
@@ -378,9 +379,9 @@ async fn show_purpose(context: &Context, chain: &ChainClient, id: &PurposeId) ->
     )
 }
 
-/// Returns the chain client for a command. `enrol_pseudonym`, `vote` and `pay` are signed with a pseudonym's
-/// session key. For these, the client proves to validators that it holds that key, so it needs only
-/// a visitor's access token.
+/// Returns the chain client for a command. The commands `enrol`, `vote` and `pay` are signed with a
+/// pseudonym's session key. For these, the client proves to validators that it holds that key, so
+/// it needs only a visitor's access token.
 fn chain_client_for_command(
     context: &Context,
     command: &CredentialCommand,
@@ -396,7 +397,8 @@ fn chain_client_for_command(
         _ => None,
     };
 
-    // The key may be missing, because a draft needs no key file.
+    // A missing key is not an error, because a command that only drafts an unsigned transaction
+    // needs no key file.
     Ok(match session {
         Some(key) => chain.with_session(&key),
         None => chain,

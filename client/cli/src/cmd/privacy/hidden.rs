@@ -1,4 +1,5 @@
-//! `wmall hidden`: shields an asset, pays hidden amounts of it, and audits such payments.
+//! `wmall hidden`: moves funds from a public balance into a hidden one, makes payments whose
+//! amounts are hidden, and audits such payments.
 
 use wmall_chain_runtime::payments::REFERENCE_USED;
 use wmall_chain_runtime::point::POINT;
@@ -92,7 +93,7 @@ pub(crate) struct Balance {
     pool: Pool,
 }
 
-/// The amounts of a draft.
+/// The amounts in the draft of a hidden payment, as decrypted by the asset's auditor.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "HiddenAudit")]
 pub(crate) struct Audit {
@@ -132,8 +133,9 @@ async fn send_hidden_payment(
     }
 
     let reference = args.reference.unwrap_or_default();
-    // Look for an earlier payment with this reference first. On a retry, the notes needed to build
-    // the payment may already be spent.
+    // Before building the payment, check whether one with this reference was already made. If this
+    // is a retry, the first attempt may have spent the hidden funds (notes), so building the
+    // payment again could fail.
     if !reference.is_empty()
         && let Some(first) = chain.reference(&key.account(), &reference).await?
     {

@@ -122,7 +122,7 @@ pub(crate) enum PrivateCommand {
     },
 }
 
-/// A new record.
+/// The id of a private record that has just been stored.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "StoredRecord")]
 pub(crate) struct Stored {

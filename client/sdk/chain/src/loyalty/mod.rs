@@ -1,4 +1,5 @@
-//! Merchants' points, POINT and settlement.
+//! Client calls for loyalty: merchants' own points, the shared asset POINT, and settlement between
+//! merchants.
 
 pub(crate) mod points;
 pub(crate) mod settlement;

@@ -1,4 +1,6 @@
-//! Reads members, points, rates and the backing of POINT, and records a till's entries.
+//! Reads consortium members, merchants' loyalty points, exchange rates and the reserves that back
+//! POINT. Also records the awards, reversals and redemptions of points that a merchant's till
+//! reports.
 
 use wmall_base::clock::now_ms;
 use wmall_chain_api::KeyFile;
@@ -31,7 +33,8 @@ pub struct Recording {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecordError {
-    /// The reference of the entry at this index was recorded with other content. No entry took effect.
+    /// The entry at this index reuses the reference (idempotency key) of a recorded entry that has
+    /// different content. No entry took effect.
     #[error("a reference was recorded before with different content")]
     Conflict(usize),
     /// The ledger rejected the entries, and none took effect.
@@ -104,7 +107,8 @@ impl ChainClient {
             .unwrap_or_default())
     }
 
-    /// Returns a merchant's rate if it has posted one, proven.
+    /// Returns the exchange rate between a merchant's points and POINT, if the merchant has posted
+    /// one. The result is verified by a proof.
     ///
     /// # Errors
     ///
@@ -177,7 +181,8 @@ impl ChainClient {
         })
     }
 
-    /// Returns the backing of POINT, unverified. [`Self::table_entry`] proves each of its parts.
+    /// Returns a summary of the reserves that back POINT. The summary is unverified; to get proofs,
+    /// read its parts with [`Self::table_entry`].
     ///
     /// # Errors
     ///

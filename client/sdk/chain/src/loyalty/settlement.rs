@@ -146,8 +146,8 @@ impl ChainClient {
         self.query_current_liability(query).await
     }
 
-    /// Like [`Self::liability`], but works with any access token, and reports the period's
-    /// movements as 0.
+    /// Like [`Self::liability`], but works with any access token. The fields that show how the
+    /// liability changed during the settlement period are withheld, and reported as 0.
     ///
     /// # Errors
     ///

@@ -46,11 +46,11 @@ pub struct PricedOrder {
     pub purchase: Purchase,
     /// The shop, proven.
     pub shop: Shop,
-    /// Whether the reference has been used before. If so, sending the purchase only returns the
-    /// original result.
+    /// Whether the buyer has already used this order's reference, its idempotency key. If so,
+    /// sending the purchase only returns the original result.
     pub is_repeat: bool,
-    /// The breakdown of the total. `None` for a repeated order, before protocol 4, or if the ledger
-    /// would reject the choices.
+    /// The breakdown of the order's total price. `None` if the order was already placed, before
+    /// protocol 4, or if the ledger would reject the chosen delivery method or coupon.
     pub charges: Option<Charges>,
     choices: Choices,
     buyer: AccountId,

@@ -1,4 +1,4 @@
-//! Shops and orders.
+//! Client calls for the mall: reads shops and catalogues, and places and updates orders.
 
 pub(crate) mod checkout;
 pub(crate) mod delivery;

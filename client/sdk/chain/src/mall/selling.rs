@@ -69,8 +69,8 @@ impl ChainClient {
         })
     }
 
-    /// Returns the refund in POINT for the return that the buyer has announced, or 0 if no return
-    /// is pending.
+    /// Returns how much POINT would be refunded for the goods that the buyer has said they are
+    /// sending back, or 0 if there are none.
     ///
     /// # Errors
     ///
@@ -172,7 +172,8 @@ impl ChainClient {
             .await
     }
 
-    /// Returns an account's invitations, rewards in WMALL and monthly statements, unverified.
+    /// Returns an account's record in the growth campaign: its invitations, its rewards in WMALL
+    /// and its monthly statements. The result is unverified.
     ///
     /// # Errors
     ///

@@ -28,8 +28,8 @@ pub enum SigningAs {
     /// accounts. If no validator responds with the current council, the key must be on the council
     /// of the genesis.
     Council,
-    /// Like [`Self::Council`], for a key that joined after the genesis. Membership is not checked
-    /// if no validator responds.
+    /// Like [`Self::Council`], for a member who joined the council after the genesis. The genesis
+    /// cannot confirm such a member, so the membership check is skipped if no validator responds.
     LaterCouncil,
     /// The auditor who approves a hidden payment. The draft must not charge any of the auditor's
     /// own accounts.

@@ -33,7 +33,8 @@ impl Rejection {
         result_code(self.code)
     }
 
-    /// Returns the cause, with its amounts and accounts in a front end's style.
+    /// Returns the reason for the rejection as text. `style` formats the amounts and accounts that
+    /// the text mentions.
     pub fn render(&self, style: &mut Style<'_>) -> String {
         self.details
             .as_ref()

@@ -74,7 +74,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Returns the transaction that a plan for `body` would have.
+    /// Builds the unsigned transaction for `body`, with this planner's sender and fee payer. Does
+    /// not simulate it.
     pub fn unsigned(&self, body: Body) -> Unsigned {
         let unsigned = Unsigned::new(&self.chain.genesis().id(), self.key.account(), 0, 0, body);
         Unsigned {

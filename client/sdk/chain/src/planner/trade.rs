@@ -1,4 +1,5 @@
-//! Prices trades and withdrawals, and derives a trade's limit from its quote.
+//! Prices trades and withdrawals. From a trade's quoted price, derives the worst price that the
+//! transaction will accept.
 
 use wmall_chain_runtime::exchange::{self, Price};
 use wmall_chain_runtime::market::{self, Side};
@@ -14,7 +15,8 @@ use crate::ChainClient;
 /// quote, or the proceeds fall short of it.
 pub const DEFAULT_SLIPPAGE_BPS: u16 = 50;
 
-/// A trade at a posted price. Each account is the merchant whose points are traded.
+/// A trade at a price that a merchant or the treasury has published. Each `AccountId` in a variant
+/// identifies the merchant whose points are traded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]

@@ -72,8 +72,9 @@ impl ChainClient {
         Ok(all)
     }
 
-    /// Returns the action with which another chain's council connects to this chain. It names the validators of this
-    /// chain's genesis, so each member of that council can compare them with the genesis.
+    /// Builds the action that another chain's council must approve to open a bridge to this chain.
+    /// The action lists this chain's initial validators, so each council member can check the list
+    /// against this chain's genesis.
     pub fn connection(&self, side: Side) -> Body {
         let validators = self
             .network
@@ -173,7 +174,8 @@ impl ChainClient {
         .map(drop)
     }
 
-    /// Proves an entry of this chain against a checkpoint that the chain `verifier` accepts.
+    /// Returns a proof of one of this chain's state entries, for use on the other chain,
+    /// `verifier`. The proof is based on a checkpoint signed by validators that `verifier` trusts.
     async fn prove_entry_for_peer(
         &self,
         verifier: &Self,
@@ -194,8 +196,9 @@ impl ChainClient {
         self.newest_proven_entry(entry).await
     }
 
-    /// Claims a transfer of this chain on `peer`, and settles it here. `key` pays the fees on both chains. This is safe
-    /// to repeat, also while other relays run.
+    /// Completes a transfer that was sent from this chain to the chain `peer`: has `peer` pay the
+    /// recipient, and then records the outcome on this chain. `key` pays the fees on both chains.
+    /// This is safe to repeat, also while other relays run.
     ///
     /// # Errors
     ///
@@ -299,8 +302,9 @@ impl ChainClient {
         Ok(stored.unwrap_or(Link::new(self.genesis().id().0.0, *peer)))
     }
 
-    /// Returns the council decision that points this chain's bridge at `peer`, if the bridge still
-    /// trusts a predecessor of `peer`.
+    /// Builds the council decision that switches this chain's bridge over to `peer`, after `peer`
+    /// has replaced an earlier chain. Returns `None` unless the bridge still trusts such a
+    /// predecessor of `peer`.
     ///
     /// # Errors
     ///

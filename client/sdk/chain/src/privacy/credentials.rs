@@ -62,7 +62,8 @@ impl CredentialFile {
             == (old.chain, old.issuer, encode(&old.secret))
     }
 
-    /// Returns the certificates, which cover one or two weeks.
+    /// Returns the holder's certificates. Each is valid for one week, and the file has certificates
+    /// for one or two weeks.
     pub fn certificates(&self) -> &[WeeklyCertificate] {
         &self.certificates
     }
@@ -153,7 +154,8 @@ impl ChainClient {
         .body())
     }
 
-    /// Returns the action with which the key's account applies to an issuer, with a new secret.
+    /// Builds the action with which the account of `key` asks `issuer` for an anonymous credential.
+    /// Generates a new secret for the credential, and includes an encrypted backup of it.
     ///
     /// # Errors
     ///
@@ -260,9 +262,10 @@ impl ChainClient {
             .ok_or_else(|| ChainError::NotProven("the issuer's signature is invalid".into()))
     }
 
-    /// Builds the action that enrols its sender as the holder's session account for a purpose. Send
-    /// it with [`Self::execute_proven`] from a fresh account, and do not pay the fee from the
-    /// holder's known account.
+    /// Builds the action that lets its sender act under the credential holder's pseudonym for
+    /// `purpose`, such as an offer or a poll. To stay anonymous, send it with
+    /// [`Self::execute_proven`] from a fresh account, and do not pay the fee from the holder's
+    /// known account.
     ///
     /// # Errors
     ///

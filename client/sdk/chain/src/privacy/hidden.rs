@@ -48,7 +48,8 @@ pub struct OwnNote {
     seed: [u8; 32],
 }
 
-/// A new note as the auditor sees it.
+/// The recipient and amount of one output (note) of a hidden payment, as decrypted by the asset's
+/// auditor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct AuditedNote {
     /// The recipient.
@@ -127,7 +128,8 @@ fn select_input_notes(
 }
 
 impl AuditedNote {
-    /// Opens the new notes of an action with the auditor's key. Returns `None` if it cannot open every one.
+    /// Decrypts the amount of each output (note) of a hidden payment with the auditor's key.
+    /// Returns `None` if any of them cannot be decrypted.
     pub fn all_in(action: &Move, auditor: &KeyFile) -> Option<Vec<Self>> {
         let audit = |output: &Output| {
             Some(Self {
@@ -139,8 +141,9 @@ impl AuditedNote {
     }
 }
 
-/// Returns a seed for the change note, from which the sender can later confirm the amount paid. The
-/// seed consists of the random bytes, four bytes that mark this format, and a hash of the amount.
+/// Returns the blinding seed for the note that gives the sender their change in a hidden payment.
+/// The seed consists of `random`, four bytes that mark this format, and a hash of `paid`. The
+/// sender can therefore later confirm from the seed how much was paid.
 fn seed_for_change(random: [u8; 20], paid: u64) -> [u8; 32] {
     let mark = blake3::derive_key("wmall 2026 change seed v1", &random);
     let amount = blake3::keyed_hash(&mark, &paid.to_le_bytes());
@@ -199,7 +202,8 @@ impl ChainClient {
         (seed[..24] == expected[..24]).then_some(seed == expected)
     }
 
-    /// Returns an asset's pool, verified by a proof.
+    /// Returns an asset's shielded pool, the ledger's record of the part of the asset that is held
+    /// as hidden amounts. The result is verified by a proof.
     ///
     /// # Errors
     ///

@@ -53,7 +53,9 @@ pub enum Regrant {
     /// A member was removed. Rewrites the files that the member could decrypt directly, and purges
     /// all earlier versions.
     Removed,
-    /// A member runs release 0.2.0. Rewrites every file, and encrypts later ones directly to the members too.
+    /// A member runs release 0.2.0, which can read only files that are encrypted directly to it.
+    /// Re-encrypts every existing file directly to all members, and makes later files be written
+    /// that way too.
     Rewrite,
 }
 
@@ -64,7 +66,8 @@ struct RecordReaders {
     /// A file is encrypted directly to this many entries at the start of `readers`. The other
     /// readers get the file's key from the object's attributes.
     direct_reader_count: usize,
-    /// Whether the store can hold wrapped keys.
+    /// Whether the store can keep a file's key, encrypted to the members, in the object's
+    /// attributes.
     supports_wrapped_keys: bool,
 }
 

@@ -14,7 +14,7 @@ use crate::map::SlotTarget;
 use crate::queues::{BatchPutOutcome, PUT_TIMEOUT, SmallPut};
 use crate::store::{ClientInner, unexpected_response};
 
-/// A chunk, with the slots of its replica set that are responsive.
+/// A small chunk that waits to be uploaded, with the responsive disks that should store it.
 struct PlacedChunk {
     put: SmallPut,
     caller: WaitingCaller<BatchPutOutcome>,
@@ -125,7 +125,8 @@ fn group_by_primary(endpoint: &Endpoint, mut rest: Vec<PlacedChunk>) -> Vec<Vec<
     }
 }
 
-/// Sends a group to its primary, and records which nodes and disks failed.
+/// Sends a group of chunks as one batch to their primary, the data node that relays them to the
+/// other nodes. Records which nodes and disks failed.
 async fn send_put_group(store: &ClientInner, group: Vec<PlacedChunk>) {
     let begun = store.running_clock.now();
     let started = Instant::now();

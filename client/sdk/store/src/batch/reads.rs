@@ -43,7 +43,8 @@ impl ClientInner {
     }
 }
 
-/// Returns the reads whose bytes make up a chunk, or `None` if the chunk has to be read alone.
+/// Returns the requests that together fetch a chunk, each with the node to ask: one for a replica,
+/// or one per data shard. Returns `None` if the chunk cannot be read as part of a batch.
 async fn plan_piece_reads(
     store: &ClientInner,
     read: &SmallRead,

@@ -28,7 +28,7 @@ pub(super) const SLOT_READ_TIMEOUT: Duration = Duration::from_secs(15);
 /// However long one attempt over all the chunk's disks takes, it uses up at most half of this time.
 /// A slow link therefore still gets a retry.
 const CHUNK_RETRY_TIME_LIMIT: Duration = Duration::from_secs(40);
-/// Delay between rounds over all slots.
+/// Delay before trying a chunk's disks again, after the reads from all of them have failed.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Describes the piece to read from a slot.

@@ -214,7 +214,8 @@ impl Client {
         self.complete_manifest(page, pool).await
     }
 
-    /// Returns the start of a file's chunk list, and for an object its bucket's pool.
+    /// Returns the first page of a file's chunk list. If `source` is a named object, also returns
+    /// the pool of its bucket.
     async fn first_manifest_page(
         &self,
         source: &Source,
@@ -245,7 +246,9 @@ impl Client {
         Ok((page, pool))
     }
 
-    /// Fetches the rest of a chunk list, and verifies it. `pool` defaults to the first that stores the file.
+    /// Given the first `page` of a file's chunk list, fetches the remaining pages and returns the
+    /// verified manifest. Also returns the pool to read from: `pool` if given, or else the first
+    /// pool that stores the file.
     ///
     /// # Errors
     ///

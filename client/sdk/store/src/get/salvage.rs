@@ -164,7 +164,8 @@ impl ClientInner {
     }
 }
 
-/// Lists every slot on every disk.
+/// Returns every place where a piece of a chunk could be, for an exhaustive search: each trusted
+/// disk, paired with each shard number (slot) if the pool is erasure-coded.
 fn all_slots_on_all_disks(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
     let slots = if scheme.is_striped() {
         scheme.width() as u8

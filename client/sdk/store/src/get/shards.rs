@@ -31,7 +31,9 @@ struct ShardRead {
     length: u32,
     /// The bytes of each shard, indexed by slot. Not verified on arrival.
     pieces: Vec<Option<Vec<Bytes>>>,
-    /// The disk that each shard came from, indexed by slot. A moving slot has two candidate disks.
+    /// The disk that each shard came from, indexed by slot (shard number). The slot alone does not
+    /// identify the disk, because a shard that is being moved may come from its old or its new
+    /// disk.
     source_disks: Vec<Option<DiskId>>,
     /// The shard digests, indexed by slot. Fetched only when needed.
     digests: Option<Vec<PieceDigest>>,
@@ -164,7 +166,8 @@ impl ClientInner {
         let progress = Progress::default();
         let mut last_error =
             RpcError::new(ErrorCode::Unavailable, "the replica set has too few disks");
-        // Each slow read allows one additional read from another slot.
+        // The number of shards to request beyond the minimum. It grows by one for each slow read,
+        // so that another shard can take the slow one's place.
         let mut extra_reads = 0;
 
         loop {

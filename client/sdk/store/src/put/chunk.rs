@@ -1,4 +1,4 @@
-//! Uploads one chunk, retrying until enough slots have returned a receipt.
+//! Uploads one chunk, retrying until enough disks of its replica set have signed a receipt for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -254,8 +254,9 @@ impl ChunkPut {
         Ok(cut.into_iter().unzip())
     }
 
-    /// Makes one attempt to fill the slots that have no receipt. Sends the chunk to the best of
-    /// these slots, which relays it to the rest.
+    /// Makes one attempt to store the chunk on the disks that have not returned a receipt yet.
+    /// Sends the chunk to one of their nodes, preferring a healthy and nearby node, which relays it
+    /// to the rest.
     async fn attempt_missing_slots(
         &self,
         topology: &Topology,
@@ -274,7 +275,8 @@ impl ChunkPut {
             return Ok(());
         };
 
-        // If the responsive slots are too few, include the unresponsive ones.
+        // Skip unresponsive disks, unless the responsive ones cannot supply enough receipts for a
+        // commit.
         let responsive = slots.iter().filter(|s| !s.is_unresponsive).map(|s| s.slot);
         let too_few_responsive = !self.has_enough_receipts(
             topology,
@@ -358,7 +360,8 @@ impl ChunkPut {
         }
     }
 
-    /// Returns whether these slots' receipts are enough, by the rule that the metadata nodes apply at commit.
+    /// Returns whether receipts from the slots in `promised` would make the chunk durable enough to
+    /// commit. Uses the same rule as the metadata nodes.
     pub(super) fn has_enough_receipts(
         &self,
         topology: &Topology,

@@ -75,7 +75,8 @@ impl ChunkPut {
             self.claim_piece(slot.clone(), request, piece)
         };
 
-        // Most chunks are new, so ask only the primary first.
+        // Ask one node whether it already has the chunk, and ask the others only if it does. Most
+        // chunks are new, so this saves requests.
         if let Some((primary, others)) = slots.split_first() {
             self.add_receipts(&mut receipts, id, &digests, claim(primary).await);
             if !receipts.slots.is_empty() {
@@ -99,8 +100,9 @@ impl ChunkPut {
         ))
     }
 
-    /// Returns whether the chunk is committed. A stale response is fine, because the commit checks the claim. An
-    /// error counts as "no".
+    /// Returns whether the metadata already lists the chunk in this pool. A stale response is
+    /// harmless, because the metadata nodes check again when the file is committed. An error counts
+    /// as "no".
     async fn is_committed(&self, chunk: ChunkId) -> bool {
         let query = Query::Known {
             pool: self.pool,

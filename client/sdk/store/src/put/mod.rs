@@ -1,11 +1,11 @@
 //! Uploads files: splits the input into chunks, sends each chunk to the acting primary of its replica set,
 //! then commits the file.
 //!
-//! With a seekable reader ([`Client::put_seekable`]), a chunk that the cluster already stores is claimed
-//! instead of sent. If the commit finds that a claim no longer holds, the upload restarts and sends every
-//! chunk.
+//! With a seekable reader ([`Client::put_seekable`]), a chunk that the cluster already stores is
+//! *claimed*: included in the file without being sent. If the commit finds that such a chunk is no
+//! longer stored safely, the upload restarts and sends every chunk.
 //!
-//! At most `WINDOW_BYTES` (`upload.rs`) of chunks are in flight, whatever the file's size.
+//! At most `MAX_BYTES_IN_FLIGHT` (`upload.rs`) of chunks are in flight, whatever the file's size.
 
 mod chunk;
 mod claim;

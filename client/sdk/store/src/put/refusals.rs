@@ -15,7 +15,7 @@ impl SlotRefusals {
     /// Records the result of sending to a slot. Success (`None`) or an inconclusive error clears its
     /// rejection.
     pub(crate) fn record(&mut self, slot: u8, error: Option<&RpcError>) {
-        // Only these two errors are not expected to clear on a retry.
+        // Only `Denied` and `DiskFull` count as rejections. Any other error may go away on a retry.
         match error.filter(|e| matches!(e.code, ErrorCode::Denied | ErrorCode::DiskFull)) {
             Some(error) => drop(self.0.insert(slot, error.clone())),
             None => drop(self.0.remove(&slot)),

@@ -134,7 +134,9 @@ impl ChunkPut {
         Ok(receipts)
     }
 
-    /// Returns the slots that get their shards directly, if enough of them are nearby and responsive.
+    /// Returns the disks to which this client should send shards itself, without a primary to relay
+    /// them. Fails if too few disks are responsive, or if any of those is at another site or does
+    /// not accept shards.
     fn direct_targets(
         &self,
         topology: &Topology,

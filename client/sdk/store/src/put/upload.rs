@@ -51,7 +51,8 @@ pub(super) struct Upload {
     done: BTreeMap<usize, ChunkCommit>,
     ids: Vec<ChunkId>,
     committed_parts: u32,
-    /// Repair tickets created by the parts committed so far.
+    /// Number of replicas or shards that were missing in this upload's partial commits so far. Each
+    /// has a repair ticket, which makes its disk fetch it later.
     tickets: u32,
     progress: Option<Progress>,
     bytes_done: u64,
@@ -140,7 +141,8 @@ impl Upload {
         self.commit_full_parts().await
     }
 
-    /// Starts uploading a chunk, first waiting until it fits in the window.
+    /// Starts uploading a chunk. First waits until the limits on chunks and bytes in flight leave
+    /// room for it.
     pub(super) async fn start_chunk_upload(&mut self, bytes: Bytes) -> Result<(), ClientError> {
         while self.running.len() >= MAX_CHUNKS_IN_FLIGHT {
             self.await_one_chunk().await?;
@@ -176,7 +178,8 @@ impl Upload {
         };
         self.running.spawn_boxed(inherit(putting).in_current_span());
 
-        // Collect finished chunks, which may complete a part.
+        // Record the chunk uploads that have finished. There may now be enough of them for a
+        // partial commit.
         while let Some(joined) = self.running.try_join_next() {
             self.record_durable_chunk(joined)?;
         }
@@ -230,7 +233,7 @@ impl Upload {
         }
     }
 
-    /// Returns the unused bytes of the window.
+    /// Returns how many more bytes can be sent before the limit on bytes in flight is reached.
     pub(super) fn free_window_bytes(&self) -> usize {
         self.window.available_permits()
     }

@@ -240,7 +240,8 @@ impl ObjectWriter {
         self.commit().await
     }
 
-    /// Like [`ObjectWriter::finish`], with tags, a lock and parts. Also returns the new version.
+    /// Like [`ObjectWriter::finish`], but also stores `properties`: the object's tags, its Object
+    /// Lock settings and its list of multipart parts. Also returns the new object version.
     ///
     /// # Errors
     ///

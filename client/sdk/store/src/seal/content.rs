@@ -260,7 +260,8 @@ pub struct Opener {
 }
 
 impl Opener {
-    /// Returns the stored bytes that [`Self::push`] must be given, in order.
+    /// Returns the byte range of the encrypted file that the caller must read and pass to
+    /// [`Self::push`], in order.
     pub fn stored_range(&self) -> Range<u64> {
         self.stored.clone()
     }
@@ -425,7 +426,8 @@ mod tests {
         );
     }
 
-    /// Stored files depend on these bytes.
+    /// The expected ciphertext must never change, because files that are already stored use this
+    /// format.
     #[test]
     fn format_is_stable() {
         let stored = SealKeys::new([[1; 32]]).seal(b"wmall").unwrap();

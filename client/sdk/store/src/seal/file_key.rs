@@ -74,7 +74,8 @@ impl FileKey {
         found.get().map(Self)
     }
 
-    /// Returns how many readers can decrypt a file without a wrapped key.
+    /// Returns how many readers the age file's own header lists as recipients. Readers who were
+    /// given the file's key separately are not counted.
     pub fn direct_readers(file: &[u8]) -> usize {
         let count = Cell::new(0);
         each_stanza(file, |stanza| {

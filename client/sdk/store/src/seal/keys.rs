@@ -41,7 +41,8 @@ pub(super) struct SealKey {
 #[derive(Clone)]
 pub struct SealKeys {
     keys: Arc<[SealKey]>,
-    /// Set if the keys are for an object without a valid binding.
+    /// Whether these keys are meant for an object that has no valid binding, the MAC that ties its
+    /// content to its name.
     lacks_binding: bool,
 }
 
@@ -93,7 +94,8 @@ impl SealKeys {
         self.keys.last().is_some_and(|key| key.needs_binding)
     }
 
-    /// Returns whether readers reject every object that has no binding.
+    /// Returns whether readers reject every object that lacks a binding, the MAC that ties its
+    /// content to its name.
     pub fn is_strict(&self) -> bool {
         self.keys.iter().all(|key| key.needs_binding)
     }

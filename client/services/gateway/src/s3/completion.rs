@@ -128,7 +128,8 @@ async fn commit_object_from_parts(
     });
 
     for name in digests::ALGORITHMS {
-        // A composite checksum may be given without the number of parts.
+        // A checksum of the parts' checksums ends in `-N`, where N is the number of parts. The
+        // client may omit that suffix.
         let agrees = |given: &str| {
             sum.as_ref().is_some_and(|(own, sum)| {
                 *own == name && (sum == given || sum.split('-').next() == Some(given))
@@ -162,7 +163,7 @@ async fn commit_object_from_parts(
     let mut properties = properties::from_request(&initial)?;
     properties.parts = crate::parts::encode(&parts, &sums.unwrap_or_default());
 
-    // The retention may have ended during the upload.
+    // Drop the requested retention if its retain-until date has passed since the upload began.
     properties
         .lock
         .retention
@@ -185,7 +186,8 @@ async fn commit_object_from_parts(
         write::commit_condition(call, &upload.to, headers).await?,
     );
     let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
-    // A part is in the bucket's pool, even if its file was first stored in another.
+    // Read the parts from the bucket's pool. Every part is stored there, even if a file with the
+    // same content was first stored in another pool.
     let pool = call.client().bucket(upload.to.0.clone()).await.s3()?.pool;
 
     call.long_operation_started.notify_one();

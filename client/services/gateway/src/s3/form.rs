@@ -323,7 +323,8 @@ pub(crate) async fn upload(
             .map_err(malformed)?;
     let mut form = multer::Multipart::new(bounded, boundary);
 
-    // The caller is anonymous until the fields have arrived.
+    // The credentials are in the form's fields, so apply the limits of an anonymous caller while
+    // reading those fields.
     let (mut fields, mut file) = {
         let (caller, _running) = call
             .gateway

@@ -10,7 +10,8 @@ use s3s::{S3Result, s3_error};
 use crate::digests::Digests;
 use crate::memory::{Lease, MemoryShare};
 
-/// Bytes that one job hashes.
+/// How many bytes of a request body are collected before they are handed to a background thread for
+/// hashing.
 const BYTES_PER_HASH_JOB: usize = 512 << 10;
 /// Each part counts as at least this many bytes, because a small part may keep a much larger
 /// receive buffer in memory.

@@ -230,7 +230,8 @@ fn render_filter(
     }
 }
 
-/// Renders the store's rules that share an id as one S3 rule. Ages are rounded up to days.
+/// Builds one S3 lifecycle rule from `actions`. The store keeps each action of an S3 rule as a
+/// separate rule, all with the same id. Object ages are rounded up to whole days.
 fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
     let first = actions
         .iter()
@@ -319,8 +320,9 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
     rule
 }
 
-/// Returns the rule from `written`, the client's own document, if it still matches `actions`.
-/// Otherwise renders the rule from `actions`.
+/// Returns the S3 form of the stored lifecycle rules in `actions`. Prefers the rule exactly as the
+/// client uploaded it, from `written`, if that is still equivalent. Otherwise builds the S3 rule
+/// from `actions`.
 fn original_or_rendered_rule(
     actions: &[LifecycleRule],
     written: &[dto::LifecycleRule],
@@ -355,8 +357,9 @@ fn keep_stored_if_unchanged(
 
     match unchanged {
         [one] if one.destination().is_some() || one.objects == sent[0].objects => vec![one.clone()],
-        // The stored age was shown to the client rounded up to whole days. The client may really
-        // want that age, so use it: the stored age would delete objects earlier than requested.
+        // S3 counts in whole days, so the client saw the rule's minimum object age rounded up, and
+        // has sent that value back. It may really want the longer age, so use it. Keeping the
+        // stored age would delete objects earlier than requested.
         [one] => {
             tracing::warn!(
                 rule = one.id,

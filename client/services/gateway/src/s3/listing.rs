@@ -211,7 +211,8 @@ pub(super) async fn list_objects(
 
     Ok(S3Response::new(dto::ListObjectsOutput {
         name: Some(input.bucket),
-        // This version of the listing does not encode the prefix, and clients do not decode it.
+        // Version 1 of `ListObjects` returns the prefix without URL encoding, and clients do not
+        // decode it.
         prefix: Some(listing.prefix.clone()),
         marker: Some(listing.encode_name(&marker)),
         max_keys: Some(listing.limit),

@@ -22,7 +22,8 @@ use crate::properties;
 const CHECKSUM_ALGORITHM_HEADER: &str = "x-amz-checksum-algorithm";
 pub(super) const CHECKSUM_TYPE_HEADER: &str = "x-amz-checksum-type";
 
-/// Moves a checksum into the field of its algorithm.
+/// Stores a checksum in the field of an S3 response that matches its algorithm, such as
+/// `checksum_crc32`.
 macro_rules! with_checksum {
     ($sum:expr, $output:expr) => {{
         let mut output = $output;

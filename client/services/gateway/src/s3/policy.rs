@@ -1,4 +1,5 @@
-//! Translates between bucket policies and rights. A policy that rights cannot express is rejected, with the reason.
+//! Translates between S3 bucket policies and the store's own access rights (`Right`). A policy that
+//! cannot be expressed as such rights is rejected, with the reason.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,7 +102,8 @@ fn strings(value: &Value) -> Result<Vec<&str>, String> {
         .collect()
 }
 
-/// A prefix, and whether a name must equal it exactly.
+/// A pattern for object names. If the flag is true, a name must equal the string. Otherwise it must
+/// start with the string.
 type NamePattern = (String, bool);
 
 fn parse_pattern(pattern: &str) -> Result<NamePattern, String> {
@@ -135,7 +137,8 @@ impl Statement {
             .collect()
     }
 
-    /// Returns the actions in lower case. A trailing wildcard stands for the matching permissions.
+    /// Returns the S3 actions that this policy statement names, in lower case. A name that ends in
+    /// `*`, such as `s3:Get*`, is expanded to the matching actions that the store can grant.
     fn actions(&self) -> Result<BTreeSet<String>, String> {
         let mut all = BTreeSet::new();
         for given in strings(&self.action)? {
@@ -301,7 +304,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
         .collect())
 }
 
-/// Writes rights as a policy.
+/// Formats a bucket's access rights as the JSON of an S3 bucket policy.
 pub(super) fn render(bucket: &str, rights: &[Right]) -> String {
     let mut statements = Vec::new();
     for right in rights {

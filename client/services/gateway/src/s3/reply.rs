@@ -1,4 +1,5 @@
-//! The result of an operation, and steps that the operations on settings share.
+//! The return type of the S3 operation handlers, and helpers for the handlers that read or change
+//! bucket settings.
 
 use s3s::{S3Response, S3Result};
 use wmall_proto::sharing::{Document, Setting};

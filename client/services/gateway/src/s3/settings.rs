@@ -1,4 +1,5 @@
-//! The CORS rules and tags of buckets, and the reads of settings that the gateway does not have.
+//! S3 operations on a bucket's CORS rules and tags. Also answers requests to read bucket settings
+//! that the gateway does not support.
 
 use s3s::xml::Serialize;
 use s3s::{S3Request, dto};

@@ -22,7 +22,7 @@ use crate::properties::{self, DAY_MS, mode_name, parse_mode};
 const YEAR_MS: u64 = 31_557_600_001;
 const MAX_RETENTION_YEARS: u64 = 100;
 
-/// The version that a request's input names.
+/// Builds a `VersionRef` from the bucket, key and version id of an S3 request.
 macro_rules! target {
     ($input:expr) => {
         version_ref(&$input.bucket, &$input.key, $input.version_id.as_deref())?

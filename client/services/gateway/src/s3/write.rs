@@ -1,4 +1,5 @@
-//! The steps that all writes share: admission, conditions, and reading a source.
+//! Steps shared by the S3 operations that write objects: checking access, translating conditional
+//! headers, and reading the source of a copy.
 
 use futures_util::StreamExt;
 use http::HeaderMap;

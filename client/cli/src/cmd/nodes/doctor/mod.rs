@@ -262,8 +262,8 @@ async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>
         store.close().await;
 
         let status = status?;
-        // The cluster read its clock during the call, so only a time outside that interval counts
-        // as skew.
+        // The cluster read its clock at some point between `sent_ms` and `received_ms`. The clock
+        // skew is therefore how far the cluster's time lies outside that interval.
         let off_ms = sent_ms
             .saturating_sub(status.now_ms)
             .max(status.now_ms.saturating_sub(received_ms));

@@ -1,4 +1,4 @@
-//! `wmall pool`.
+//! `wmall pool`: manages storage pools.
 
 use clap::Subcommand;
 use wmall_proto::{PoolName, Scheme};

@@ -1,4 +1,4 @@
-//! `wmall get`.
+//! `wmall get`: downloads a file or a directory from the store.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,5 @@
-//! Commands for many files: `sync`, `put -r`, `get -r`, `rm -r`, `undelete -r`, and `put_directory` with several
-//! files. The crate `wmall-transfer` does the work.
+//! Commands for many files: `sync`, `put -r`, `get -r`, `rm -r`, `undelete -r`, and `put` with
+//! several files. The crate `wmall-transfer` does the work.
 
 mod display;
 pub(crate) mod reencrypt;
@@ -95,7 +95,8 @@ pub(crate) async fn apply_prefix_change(
     run_transfer_once(context, &transfer).await
 }
 
-/// Runs one pass and prints its summary. Returns an error if the pass or any file failed.
+/// Runs the transfer once and prints its summary. Returns an error if the transfer as a whole
+/// failed, or if any one file did.
 async fn run_transfer_once(context: &Context, transfer: &Transfer) -> Result<(), Failure> {
     let PassResult { summary, ended } = run_pass(transfer, context.format, context.quiet).await?;
     transfer.close().await;
