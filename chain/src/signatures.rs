@@ -12,8 +12,8 @@ use rand_chacha::rand_core::SeedableRng;
 use wmall_ledger::{Rejected, Transaction, TransactionId};
 use wmall_rbft::{ChainId, Checker, PublicKey, Zip215};
 
-/// Capacity of the signature cache: enough for a window of blocks with more than the maximum number of
-/// validators.
+/// Capacity of the signature cache. It is enough for the votes on a full consensus window of
+/// blocks, even with more than the maximum number of validators.
 const SIGNATURE_CACHE_SIZE: usize = 1 << 16;
 
 /// A cache of valid signatures. A `ViewChange` carries hundreds of votes, most of them seen before, and every

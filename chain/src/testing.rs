@@ -24,7 +24,8 @@ pub use trial::SnapshotTrial;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// Timeout for one call. Some calls wait for blocks, which never come here.
+/// Timeout for one fuzzed RPC call. Some calls wait for new blocks, which the fuzzed validator
+/// never produces.
 const CALL_TIMEOUT: Duration = Duration::from_millis(50);
 
 fn assert_canonical<T: Encode + Decode<()>>(bytes: &[u8]) {

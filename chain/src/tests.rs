@@ -357,7 +357,8 @@ impl Chain {
         }
     }
 
-    /// Adds at least one block for each nonce.
+    /// Makes the chain longer by submitting transactions, so that each of the given nonces adds at
+    /// least one block.
     pub(crate) async fn grow(&self, nonces: std::ops::Range<u64>) {
         for nonce in nonces {
             self.put(0, nonce..nonce + 1).await;

@@ -37,7 +37,7 @@ tokio::task_local! {
 pub(crate) struct WorkerShare(Arc<Semaphore>);
 
 impl WorkerShare {
-    /// Creates the share of a peer: one job at a time.
+    /// Creates the job limit for one peer, which may have one job at a time in the worker pools.
     pub(crate) fn new_for_peer() -> Self {
         Self(Arc::new(Semaphore::new(1)))
     }

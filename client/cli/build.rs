@@ -22,7 +22,8 @@ fn commit_of_checkout() -> Option<String> {
     // unrelated repository.
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
 
-    // The reflog changes with every commit and checkout.
+    // Rerun this script when `HEAD` or its reflog changes. The reflog changes with every commit and
+    // checkout.
     let watched = ["HEAD", "logs/HEAD"]
         .into_iter()
         .filter_map(|file| git(&["rev-parse", "--git-path", file]));

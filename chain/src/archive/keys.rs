@@ -26,11 +26,12 @@ const MAX_RECORD_BYTES: u64 = 1 << 20;
 /// hostile validator could publish so many keys that those records become too large.
 const MAX_KEYS_PER_EPOCH: usize = 4;
 
-/// The epoch and the slot of a record.
+/// Identifies a key record by its epoch and by its slot, which is its number among that epoch's
+/// records.
 type RecordSlot = (Epoch, u32);
 type KeysByEpoch = BTreeMap<Epoch, Vec<[u8; 32]>>;
 
-/// The records in the store.
+/// The key records that one listing found in the store.
 #[derive(Default)]
 struct RecordListing {
     files: BTreeMap<RecordSlot, FileId>,
@@ -42,8 +43,11 @@ fn slots_of(epoch: Epoch) -> RangeInclusive<RecordSlot> {
     (epoch, 0)..=(epoch, u32::MAX)
 }
 
-/// Whether `epoch` needs another record: its own key is not in `known`, or its records omit a known
-/// key of an earlier epoch. `passed` holds the keys in the epoch's records.
+/// Whether another key record must be written for `epoch`. `known` holds all known keys, and
+/// `passed` holds the keys in that epoch's existing records.
+///
+/// A record is needed if no key is known for the epoch, or if its records omit a known key of an
+/// earlier epoch.
 fn needs_key_record(epoch: Epoch, passed: &KeysByEpoch, known: &KeysByEpoch) -> bool {
     let lacks = |(key_epoch, keys): (&Epoch, &Vec<[u8; 32]>)| {
         let has = passed.get(key_epoch).map_or(&[][..], Vec::as_slice);
@@ -105,7 +109,8 @@ pub(super) struct ChannelKeys<'a> {
 }
 
 impl ChannelKeys<'_> {
-    /// Lists the records, and reads the new ones.
+    /// Lists the key records in the store, and downloads those that this validator has not seen
+    /// before.
     async fn list(&self) -> Result<RecordListing, ArchiveError> {
         let mut listed = RecordListing::default();
         let mut after = None;
@@ -203,7 +208,8 @@ impl ChannelKeys<'_> {
         Ok(download)
     }
 
-    /// Returns the keys from the records that a member has signed, the preferred one of each epoch first.
+    /// Returns the encryption keys, by epoch, from those key records that a member of the record's
+    /// epoch has signed. Within each epoch, the preferred key comes first.
     fn trusted_keys<'l>(
         &self,
         listed: impl IntoIterator<Item = (&'l RecordSlot, &'l FileId)>,
@@ -261,7 +267,8 @@ impl ChannelKeys<'_> {
             .map(Epoch)
             .filter(|epoch| epochs.members(*epoch).contains(&own))
         {
-            // A new member may have written an epoch's first record, without the earlier keys.
+            // An epoch may need a second key record. Its first one may come from a new channel
+            // member, which did not have the keys of earlier epochs to include.
             let passed = self.trusted_keys(listed.files.range(slots_of(epoch)), &epochs);
             if listed.unread.range(slots_of(epoch)).next().is_none()
                 && needs_key_record(epoch, &passed, &known)

@@ -17,7 +17,8 @@ pub(crate) async fn wait_for_unsupported_level(
 ) -> RpcError {
     while let Some(store) = &store {
         match level_of(store).await {
-            // The archiver reports an unreachable store.
+            // Retry without logging, because the archiver task already reports an unreachable
+            // store.
             Ok(0) | Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             Ok(level) => match Release::own().check(name, level) {
                 Ok(()) => break,

@@ -77,8 +77,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TAIL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Delay before retrying after an error.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Time limit for removing outdated tails in one round. A hostile validator may have added any number of
-/// names among them.
+/// Time limit for removing outdated tail files in one round of archiving. The limit is needed
+/// because a hostile validator may have stored any number of files that are named like tails.
 const TAIL_REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long final blocks may stay unarchived before they are written as a tail segment, in milliseconds.
 const WRITE_TAIL_AFTER_MS: u64 = 5_000;
@@ -88,7 +88,8 @@ const WRITE_TAIL_AFTER_MS: u64 = 5_000;
 struct PendingFile {
     name: ArchiveName,
     path: PathBuf,
-    /// The certified checkpoint at the file's last block, if it was the newest one when the file was cut.
+    /// The certified checkpoint at the file's last block. Set only if that was the newest
+    /// checkpoint when the file was built.
     certified: Option<CertifiedCheckpoint>,
 }
 
@@ -102,7 +103,8 @@ pub(crate) struct Archiver {
     catalog: Arc<SegmentCatalog>,
     /// The genesis time.
     genesis_time: Time,
-    /// The open segment. `None` while a blocking thread owns it, and after an error, which causes a rebuild.
+    /// The local draft of the segment that is still being filled. `None` while a blocking thread
+    /// owns the draft, and after an error, in which case the draft is rebuilt.
     draft: Option<SegmentDraft>,
     /// The highest block that this validator has seen archived.
     archived: Sequence,
@@ -113,7 +115,8 @@ pub(crate) struct Archiver {
     /// When this validator began to wait for the pending file to appear in the store. It writes the
     /// file itself once its `write_delay` has passed since then.
     pending_since: Option<Instant>,
-    /// The height below which tails are outdated, and the time at which they became so.
+    /// The height below which tail files can be removed because a longer file has their blocks, and
+    /// the time since which that has been so.
     outdated: Option<(Sequence, Instant)>,
     /// Tails and segments whose content does not match their names.
     invalid: NameSet,
@@ -142,16 +145,18 @@ pub(crate) struct ArchiveSettings {
     pub(crate) peers: Arc<Peers>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) reader: BlockReader,
-    /// Blocks are not pruned before this index has them.
+    /// The transaction index, if it is enabled. A block is not pruned until it has been indexed.
     pub(crate) index: Option<Arc<Index>>,
     /// The highest block that this validator had seen archived before it started.
     pub(crate) archived: Sequence,
     pub(crate) catalog: Arc<SegmentCatalog>,
-    /// Receives the archive's certificates above the local checkpoint. Consensus starts after that.
+    /// The channel on which to send the archive's certificates that are newer than the local
+    /// checkpoint. Consensus waits for them before it starts.
     pub(crate) newer_certificates: oneshot::Sender<Vec<CertifiedCheckpoint>>,
 }
 
-/// Runs the archiver, the comparison and the upkeep until the process stops.
+/// Runs three tasks until the process stops: writing new blocks to the archive, comparing the
+/// archive with the local history, and upkeep (scanning for gaps, repairing them and pruning).
 pub(crate) async fn run_archive_tasks(
     context: ArchiveContext,
     notify: Notifier,
@@ -207,7 +212,8 @@ pub(crate) async fn run_archive_tasks(
         check_tail_at: Instant::now(),
         pending: None,
         pending_since: None,
-        // The writer of the newest tail may have stopped before removing the older tails.
+        // Schedule a removal of old tail files now. The validator that wrote the newest tail may
+        // have stopped before it removed the older ones.
         outdated: Some((archived, Instant::now())),
         invalid: NameSet::default(),
 
@@ -286,7 +292,8 @@ impl Archiver {
         self.tail.map_or(Sequence(sealed), |tail| tail.last)
     }
 
-    /// Runs `step` on the draft in a blocking thread, because it does file I/O. Opens the draft if necessary.
+    /// Runs `step` on the local draft of the open segment, opening the draft if necessary. The step
+    /// does file I/O, so it runs on a blocking thread.
     async fn with_draft<T: Send + 'static>(
         &mut self,
         step: impl FnOnce(&mut SegmentDraft, &Ledger) -> Result<T, ArchiveError> + Send + 'static,
@@ -464,8 +471,11 @@ impl Archiver {
         Ok(true)
     }
 
-    /// Removes the tails that a longer file covers, once this validator's turn has come. Every validator does
-    /// this, because the writer may have stopped, or may have written its tail after a longer one existed.
+    /// Removes the tail files whose blocks are also in a longer file, once this validator's
+    /// `write_delay` has passed.
+    ///
+    /// Every validator does this, because the one that wrote a tail may have stopped, or may have
+    /// written it when a longer tail already existed.
     async fn remove_outdated_tails(&mut self) -> Result<(), ArchiveError> {
         let Some((before, since)) = self.outdated else {
             return Ok(());
@@ -508,7 +518,8 @@ impl Archiver {
             .buckets
             .list_between(Kind::Tail, self.verified_height().next(), stable)?
             .newest(fits);
-        // There can be any number of invalid names. They must not delay this validator's own tail.
+        // The store may hold any number of invalid tail files. Limit the search time, so that they
+        // cannot keep this validator from writing its own tail.
         let mut found = tokio::time::timeout(PAGE_TIMEOUT, found)
             .await
             .unwrap_or(Ok(Vec::new()))?;

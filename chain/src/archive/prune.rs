@@ -10,7 +10,8 @@ use super::error::ArchiveError;
 use super::proofs::{light_client_for_epoch, put_proof, read_proof};
 use super::scan::SealedArchive;
 
-/// The minimum retention that a segment must have left before its blocks are pruned.
+/// A segment's local blocks are pruned only if the store will retain the segment for at least this
+/// much longer.
 const MIN_RETENTION_LEFT: Duration = Duration::from_secs(90 * 86_400);
 /// Maximum number of segments that are verified and pruned together, which keeps the verification recent.
 const MAX_SEGMENTS_PER_PRUNE: usize = 16;
@@ -46,10 +47,12 @@ pub(super) fn reason_not_to_prune(
 }
 
 impl SealedArchive<'_> {
-    /// Prunes the blocks that neither a snapshot, the index nor the newest two segments need.
+    /// Prunes local blocks, except those that a snapshot needs, those not yet indexed, and those
+    /// from the second newest segment on.
     ///
-    /// The last block of the last pruned segment is kept, because rebuilding the next segment needs its time.
-    /// Returns false if a segment is missing from the store, which calls for a scan.
+    /// The last block of the last pruned segment is kept, because rebuilding the next segment needs
+    /// that block's timestamp. Returns false if a segment is missing from the store; the caller
+    /// should then scan the archive for gaps.
     pub(super) async fn prune(&self, protection: &StoreProtection) -> Result<bool, ArchiveError> {
         let ledger = &self.context.ledger;
         let Some((needed, newest)) = ledger

@@ -14,7 +14,8 @@ use super::proofs::put_proof;
 use super::scan::{MissingItem, SealedArchive};
 
 impl SealedArchive<'_> {
-    /// Restores one missing item. `genesis_time` is the time before block 1.
+    /// Writes missing blocks, a missing certificate or a missing epoch record back to the archive.
+    /// `genesis_time` is the chain's time before block 1.
     pub(super) async fn repair(
         &self,
         missing: MissingItem,

@@ -56,7 +56,8 @@ impl fmt::Display for MissingItem {
     }
 }
 
-/// The handles that scanning, repair and pruning share.
+/// Access to the archive's completed (sealed) segments. Holds the handles needed to scan for gaps,
+/// repair them and prune local blocks.
 #[derive(Clone, Copy)]
 pub(super) struct SealedArchive<'a> {
     pub(super) context: &'a ArchiveContext,
@@ -106,7 +107,8 @@ impl SealedArchive<'_> {
             .first_segment_reaching(next)
             .filter(|name| name.last <= end)
         {
-            // A listing ends early if the store is flooded with names, so absence is confirmed by a lookup.
+            // The listing is cut short if the store has been flooded with files. Look the segment
+            // up by name before reporting it as missing.
             if !listed.contains(&name) && self.buckets.find(&name).await?.is_none() {
                 missing.push(MissingItem::Blocks {
                     first: name.first,

@@ -23,7 +23,7 @@ use crate::storage::snapshots::LocalSnapshot;
 pub(super) struct SnapshotFiles {
     /// One name for each of [`LocalSnapshot::files`], followed by the name of the index.
     pub(super) names: Vec<ArchiveName>,
-    /// The index as it is stored.
+    /// The bytes of the snapshot's index file, in the form stored in the archive.
     pub(super) index: Vec<u8>,
 }
 

@@ -21,7 +21,8 @@ use super::{POLL_INTERVAL, RETRY_DELAY};
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{LocalSnapshot, Snapshots};
 
-/// Time limit for one pass of removing old snapshots. A hostile validator may have added any number of names.
+/// Time limit for one pass of removing old snapshots. The limit is needed because a hostile
+/// validator may have added any number of files to the archive.
 const SNAPSHOT_REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks that the newest snapshot is still in the store.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -38,7 +39,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
     let buckets = loop {
         match ArchiveBuckets::open(&store, &context.ledger).await {
             Ok(buckets) => break buckets,
-            // The archiver reports this error.
+            // Retry without logging, because the archiver task already reports this error.
             Err(_) => tokio::time::sleep(RETRY_DELAY).await,
         }
     };

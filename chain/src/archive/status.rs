@@ -64,8 +64,8 @@ impl ArchiveStatus {
         self.lock().scanned_map_version = Some(map_version);
     }
 
-    /// Returns `persisted`, the height up to which blocks count as archived, lowered to just before
-    /// the first block that is missing from the archive.
+    /// Returns the height up to which the archive has no known gap. This is `persisted`, the height
+    /// counted as archived, or the height just before the first missing block if that is lower.
     pub(crate) fn cap_at_first_gap(&self, persisted: u64) -> u64 {
         let archive = self.lock();
         let firsts = archive.gaps.values().filter_map(|gap| gap.first_block);
@@ -74,7 +74,8 @@ impl ArchiveStatus {
             .fold(persisted, u64::min)
     }
 
-    /// Returns the archive's condition as the status reports it.
+    /// Returns the archive section of the validator's status: the gaps, any reason not to prune,
+    /// and the store's map version at the last scan.
     pub(crate) fn archive_view(&self) -> ArchiveView {
         let archive = self.lock();
         let gaps: Vec<&str> = archive

@@ -114,7 +114,7 @@ async fn segments_ignore_differing_batch_signatures() {
         copies
     );
 
-    // The batch has used nonce 0.
+    // Start at nonce 1, because the batch sent above has used nonce 0.
     chain.put(0, 1..2).await;
     let last = all[0].ledger.heights().stable;
     wait_until("all have the blocks", || {

@@ -52,7 +52,8 @@ pub(super) async fn run_upkeep(sealed: SealedArchive<'_>, genesis_time: Time) {
 
     while sealed.context.ledger.fork().is_none() {
         if let Err(error) = upkeep.tick().await {
-            // The archiver reports a store that is unreachable.
+            // Log only at debug level, because the archiver task already reports an unreachable
+            // store.
             tracing::debug!(%error, "cannot check the archive");
         }
         tokio::time::sleep(sealed.buckets.check_interval(TICK_INTERVAL)).await;

@@ -52,7 +52,8 @@ impl Engine {
         Ok(newer)
     }
 
-    /// Withholds votes until the state has reached the newest of these certificates.
+    /// Stops this validator from sending votes until it has caught up to the highest checkpoint in
+    /// `newer`, the certificates found in the archive.
     pub(super) fn adopt_archive_certificates(&mut self, newer: &[CertifiedCheckpoint]) {
         let Some(height) = newer
             .iter()

@@ -10,16 +10,18 @@
 use wmall_ledger::{MAX_BLOCK_BYTES, MAX_TRANSACTION};
 use wmall_rbft::{Durable, Epoch, Sequence};
 
-/// The current and recent values of `max_batches`. Old values expire relative to the stable checkpoint,
-/// because no proposal is more than one window ahead of it.
+/// The current and recent values of `max_batches`, the limit on batches per block.
+///
+/// An old value expires once the stable checkpoint is far enough past the change. The checkpoint
+/// can serve as the reference because no proposal is more than one consensus window ahead of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct BatchBounds {
     /// Maximum number of batches per block under the current parameters.
     current: usize,
     /// Previous maximums, oldest first, each with the first block to which it no longer applied.
     previous: Vec<(Sequence, usize)>,
-    /// The last block before the current epoch, if the epoch started before this process did. The
-    /// earlier limit is then unknown.
+    /// The last block of the previous epoch, if that epoch ended before this process started. This
+    /// process then does not know that epoch's limit on batches per block.
     unobserved_epoch_base: Option<Sequence>,
     /// Size of the consensus window: how many blocks a proposal may be ahead of the stable checkpoint.
     window: u64,
@@ -102,8 +104,9 @@ impl BatchBounds {
 mod tests {
     use super::*;
 
-    /// Returns the count and size limits for peers, then for this validator. Sizes are given as batches per
-    /// block.
+    /// Returns four limits: the batch count and batch size accepted from peers, then the count and
+    /// size that this validator uses itself. Each size is expressed as the number of such batches
+    /// that fit in a block.
     fn limits_at(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
         let at = Sequence(stable);
         let [accepted, made] = [

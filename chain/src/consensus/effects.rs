@@ -134,8 +134,9 @@ impl Engine {
         self.parts.executor.execute(committed);
     }
 
-    /// Starts catching up to a checkpoint, from peers and also from the archive if the checkpoint is at least
-    /// `least` ahead. If a catch-up is already running, the checkpoint is queued.
+    /// Starts catching up to a checkpoint by fetching blocks from peers. The archive is used too if
+    /// this validator lags the checkpoint by `least` or more. If a catch-up is already running, the
+    /// checkpoint is queued.
     pub(super) fn start_catch_up(&mut self, certificate: Certificate, least: MinimumLag) {
         let wanted = certificate.vote.sequence;
         if self.syncing.is_some() {

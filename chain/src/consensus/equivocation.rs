@@ -11,7 +11,8 @@ pub fn begin_equivocating() {
     EQUIVOCATES.store(true, Ordering::Relaxed);
 }
 
-/// Returns the vote to send after `message`, if any.
+/// Returns a commit vote for a different block, to send after `message`. Returns `None` unless
+/// `message` is a commit vote and a test has enabled equivocation.
 pub(super) fn conflicting_vote(
     message: &Message,
     chain: &ChainId,

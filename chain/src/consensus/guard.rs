@@ -22,7 +22,8 @@ pub(crate) fn find_unlogged_vote(
     key: &PublicKey,
     message: &Message,
 ) -> Option<UnloggedVote> {
-    // Skip a validator that lost its vote log: it does not vote until it rejoins, which voids its old votes.
+    // Skip the check if this validator already knows that it lost its vote log. It does not vote
+    // until it rejoins, and rejoining voids its old votes.
     let own = durable
         .set
         .seat_of(key)

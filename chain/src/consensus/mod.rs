@@ -153,8 +153,8 @@ pub(crate) struct Engine {
     bounds: BatchBounds,
     /// Evidence of double voting that the chain has not recorded yet.
     evidence: Vec<Evidence>,
-    /// Locally stored batches that belong to fetched blocks. Consensus is told that they are done when the
-    /// catch-up ends.
+    /// Locally stored batches that are in the blocks fetched by the running catch-up. When the
+    /// catch-up ends, consensus is told that they no longer need to be proposed.
     fetched: BTreeSet<Digest>,
     /// Executed blocks that are not reported to consensus yet, because a catch-up to an earlier block must be
     /// reported first.
@@ -391,7 +391,8 @@ impl Engine {
         let before = (self.replica.epoch(), self.replica.view());
         let outputs = self.replica.step(self.parts.clock.now(), input);
         if before != (self.replica.epoch(), self.replica.view()) {
-            // The samples were measured against the previous primary's clock.
+            // Reset the estimate of clock drift, because it was measured against the previous
+            // primary's clock.
             self.drift = ClockDrift::default();
         }
 

@@ -10,7 +10,8 @@ use wmall_rbft::Seat;
 const VALIDATOR_BYTES_PER_SECOND: f64 = (32 << 20) as f64;
 /// Rate limit that all followers share, because anyone can generate more keys.
 const FOLLOWERS_BYTES_PER_SECOND: f64 = (8 << 20) as f64;
-/// Burst allowance: a peer may use this much time's worth of its rate in advance.
+/// How far sending may run ahead of a peer's rate limit. The bytes that the limit allows over this
+/// duration may be sent in one burst.
 const BURST: Duration = Duration::from_secs(1);
 
 /// Rate-limits the batches sent to each peer. Each entry is the time at which the bytes already

@@ -80,8 +80,8 @@ impl Engine {
         Ok((state.head().time, change))
     }
 
-    /// Fails if the change rejoins this validator although it still has its vote log. Another process with
-    /// the same key must have requested that.
+    /// Fails if the pending validator set change has a rejoin request for this validator, although
+    /// it has not lost its vote log. Another process with the same key must have sent that request.
     fn check_no_foreign_rejoin(&self, change: Option<&SetChange>) -> Result<(), RunError> {
         let own = self.parts.key.public();
         if change.is_some_and(|change| change.rejoins(&own))

@@ -218,8 +218,10 @@ impl ChainExtender {
                         id,
                         why,
                     };
-                    // A nonce gap is not the origin's fault, because the missing transaction may be in another
-                    // validator's batch. Neither is a full block.
+                    // Count a skipped transaction against the validator that batched it only if it
+                    // cannot execute later. That validator is not to blame for a full block, nor
+                    // for a nonce gap, since the missing transaction may be in another validator's
+                    // batch.
                     if !skipped_transaction.can_execute_later() {
                         self.recent.record_skipped(origin);
                     }

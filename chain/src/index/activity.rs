@@ -1,4 +1,5 @@
-//! Reads a page of a feed, and computes its running balances.
+//! Reads a page of an activity feed, and computes its running balances. A feed lists the
+//! transactions that concern one account, or one asset's supply or rates.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +46,8 @@ fn state_error(error: impl ToString) -> StateError {
 }
 
 impl Index {
-    /// Returns up to `max` entries up to block `stable`, and the position before which the next page starts.
+    /// Returns at most `max` feed entries that match `filter`, newest first, ignoring blocks above
+    /// `stable`. Also returns the cursor to pass as `filter.before` for the next page.
     fn select_feed_page(
         &self,
         feed: Feed,
@@ -74,7 +76,8 @@ impl Index {
         Ok((page, None))
     }
 
-    /// Returns each entry's changes with the balances after it, given the `balances` after block `head`.
+    /// Returns the balance changes of each entry in `page`, with the balances that resulted. These
+    /// are computed backwards from `balances`, the balances after block `head`.
     fn with_balances(
         &self,
         feed: Feed,

@@ -6,7 +6,8 @@ use wmall_ledger::{AccountId, AssetId, Reader, StateError};
 use super::store::Index;
 use crate::storage::ledger::Ledger;
 
-/// Maximum number of past recipients that are examined for one page.
+/// Maximum number of accounts that are examined for one page of an asset's holders. The candidates
+/// are the accounts that have received the asset in the past.
 const MAX_RECIPIENTS_PER_PAGE: usize = 1000;
 
 impl Index {

@@ -14,7 +14,8 @@ use wmall_ledger::{Position, Reader, StateError};
 
 use crate::storage::ledger::Ledger;
 
-/// How long one search updates the index before it fails.
+/// How long a search may spend bringing the product index up to date. If that takes longer, the
+/// search fails.
 const MAX_UPDATE_TIME: Duration = Duration::from_secs(3);
 /// Number of products that are indexed in one step.
 const PRODUCTS_PER_STEP: usize = 512;
@@ -29,7 +30,8 @@ fn index_error(error: impl std::fmt::Display) -> StateError {
 
 struct SearchDatabase {
     connection: Connection,
-    /// The first product that the build has not read yet.
+    /// The first product that the initial build of the search index has not yet read from the
+    /// state.
     unread: Option<u128>,
     /// Ids of the products that must be indexed again.
     changed: BTreeSet<u32>,

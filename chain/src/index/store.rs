@@ -213,13 +213,15 @@ impl Index {
 
         let mut changes = Changes::new();
         if next < oldest {
-            // All indexed blocks are too old, or a snapshot restore has left a gap.
+            // Start again with an empty index. Either all indexed blocks are too old to keep, or a
+            // snapshot restore has skipped the blocks that follow them.
             first = oldest;
             next = oldest;
             self.range.send_replace((first, next));
             self.store.clear().map_err(|e| index_error(&e))?;
         } else {
-            // A refill may have lowered the first block since the caller chose the blocks to drop.
+            // Drop blocks only if they are at the start of the indexed range. `refill_index` may
+            // have added older blocks since the caller chose which ones to drop.
             let expected = first..;
             for (block, _) in leaving
                 .iter()
@@ -317,8 +319,9 @@ impl Index {
         decode(&bytes).ok()
     }
 
-    /// Returns up to `max` positions of a subject's transactions, from position `from` to block `up_to`, and
-    /// the position at which the next page starts.
+    /// Finds up to `max` transactions of an account or topic, from position `from` through block
+    /// `up_to`. Returns the position (block height and receipt index) of each, and the position at
+    /// which the next page starts.
     pub(crate) fn positions(
         &self,
         subject: &Subject,
@@ -633,14 +636,16 @@ mod tests {
             );
             assert_eq!(index.receipt_position(&all[150].receipts[0].id), None);
 
-            // Each block has an id, an account, a feed and a topic entry. Two more keys hold the ranges.
+            // Each block's transaction has four index entries: by id, account, feed and topic. Two
+            // more keys record which blocks are indexed.
             assert_eq!(
                 index.store.scan(&[], None, usize::MAX).unwrap().len(),
                 4 * 100 + 2
             );
             assert!(index.missing_blocks(300).is_empty());
 
-            // An index without recipients is filled again, and stays readable meanwhile.
+            // If the index lacks the entries for asset recipients, its blocks are indexed again.
+            // The range of readable blocks does not shrink meanwhile.
             index.recipients_from.store(301, Relaxed);
             index
                 .prepend(291..301, all[290..].iter().cloned().map(Ok))

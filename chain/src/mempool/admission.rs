@@ -92,8 +92,9 @@ impl Mempool {
             .collect()
     }
 
-    /// Admits one transaction, given the result of its stateless checks. Resubmitting a known
-    /// transaction succeeds, unless another transaction has used its nonce.
+    /// Admits one transaction to the mempool, given the result of the checks that need no ledger
+    /// state. Resubmitting a known transaction succeeds, unless another transaction has used its
+    /// nonce.
     fn admit(
         &self,
         checked: Result<TransactionWithId, Rejected>,
@@ -220,7 +221,8 @@ impl Mempool {
             Ok(true) => {}
             // A concurrent call has admitted the same transaction.
             Ok(false) => return accepted(id.into()),
-            // The reserved funds may be released, so this rejection is not final.
+            // Tell the client to retry: the funds are reserved for other pending transactions, and
+            // may be released.
             Err(why) => {
                 return Submitted {
                     retry_after_ms: Some(RETRY_AFTER_MS),

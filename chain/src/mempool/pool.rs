@@ -26,9 +26,12 @@ pub(crate) const MAX_NONCES_AHEAD: u64 = 64;
 /// Maximum total size of the waiting transactions, in bytes.
 const MAX_POOL_BYTES: usize = 64 << 20;
 
-/// Once the transactions taken for batches since the last block reach this proof weight, further
-/// ones with proof weight wait for the next block. A block verifies only a limited weight of
-/// proofs, so without this limit every block would skip the same excess transactions.
+/// Limit on the proof weight (the cost of verifying proofs) that this validator puts into batches
+/// between two blocks. Once it is reached, further transactions with proof weight wait for the next
+/// block.
+///
+/// A block verifies only a limited weight of proofs, so without this limit every block would skip
+/// the same excess transactions.
 const MAX_BATCHED_PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
 
 /// Returns the cost of executing a transaction body, in units of proof weight.

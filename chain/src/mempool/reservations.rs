@@ -87,10 +87,10 @@ pub(crate) fn balance_claims_of(
 pub(crate) struct Reservations(HashMap<AccountId, u128>);
 
 impl Reservations {
-    /// Reserves all of the claims or none.
+    /// Reserves the amounts in `claims`, or none of them if an account's balance is too low.
     ///
-    /// An account's first claim always succeeds: a single transfer that exceeds the balance still pays its
-    /// fee, and fails with a receipt.
+    /// An account with nothing reserved yet is never rejected. A single transfer that exceeds the
+    /// balance still pays its fee, and fails with a receipt.
     pub(crate) fn reserve(&mut self, claims: &[BalanceClaim]) -> Result<(), Overdrawn> {
         for &BalanceClaim {
             account,

@@ -107,8 +107,9 @@ pub(super) fn candidate_and_next_validator_keys(handles: &NetworkHandles) -> Vec
         .collect()
 }
 
-/// Whether a member of the association has registered the key. Such keys need no listing, so that
-/// validators cannot lock out rival candidates.
+/// Whether a member of the association has registered this key on the chain. Such a peer may follow
+/// the chain without being listed in `[followers]`, so that validators cannot lock out their rivals
+/// in an election.
 fn is_registered_by_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
     wmall_chain_runtime::gov::may_follow(Reader(&*handles.ledger.state()), key).unwrap_or(false)
 }

@@ -11,7 +11,8 @@ const BATCH_INBOX_CAPACITY: usize = 64;
 
 const FOLLOWER_INBOX_CAPACITY: usize = 64;
 
-/// One end of each queue from peers to the engine, in order of priority.
+/// The queues that carry peers' messages to the consensus engine, highest priority first. `T` is
+/// either the sending or the receiving end.
 pub(crate) struct Queues<T> {
     pub(crate) votes: T,
     pub(crate) batches: T,

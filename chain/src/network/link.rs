@@ -200,7 +200,7 @@ impl Link {
         Err(last_error)
     }
 
-    /// Sends queued messages on this connection until it closes.
+    /// Sends the peer's queued votes and batches on this connection until it closes.
     pub(super) async fn send_on(&self, connection: &Connection) {
         self.connection.send_replace(Some(connection.clone()));
         self.votes().forget_sent();

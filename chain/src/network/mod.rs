@@ -267,7 +267,8 @@ impl Peers {
         live.map(|peer| peer.link.key).collect()
     }
 
-    /// Returns the measurements of the connection to each validator.
+    /// Returns the age of the link to each validator and, if the link is connected, the statistics
+    /// of its network path.
     pub(crate) fn links(&self) -> Vec<LinkView> {
         let view = |peer: &PeerLink| LinkView {
             key: Hex(peer.link.key),

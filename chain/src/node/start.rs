@@ -53,8 +53,10 @@ pub(crate) struct OpenedDataDir {
 pub(crate) type LogDiskOpener =
     Arc<dyn Fn(&'static str) -> std::io::Result<Arc<dyn Disk>> + Send + Sync>;
 
-/// Returns `LogDiskOpener` that keep each log in its own subdirectory of `directory`. The batch and block logs leave
-/// space free for the vote log, so a full disk fails one of them first and the validator can still restart.
+/// Returns a `LogDiskOpener` that keeps each log in its own subdirectory of `directory`.
+///
+/// The batch and block logs leave space free for the vote log. When the disk fills up, one of those
+/// two therefore fails first, and the validator can still restart.
 pub(crate) fn real_disks(directory: &Path) -> LogDiskOpener {
     let directory = directory.to_path_buf();
     Arc::new(move |log| {

@@ -12,9 +12,12 @@ use super::audit_copy::AuditCopy;
 use super::{error, state_unavailable_error};
 use crate::storage::ledger::Ledger;
 
-/// Reports what is overdue or stuck on the ledger: the lag of scheduled actions, the actions that
-/// failed in the last day, late disputes, problems of the EVM bridge, and gateways whose reserve
-/// money is unreachable.
+/// Reports what is overdue or stuck on the ledger:
+///
+/// - how late scheduled actions are running, and which of them failed in the last day;
+/// - how many disputes are late;
+/// - problems of the EVM bridge;
+/// - the gateways at which money that backs the reserve cannot be reached.
 pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
     let state = ledger.view();
     let block_ms = state.head.time.0;

@@ -40,7 +40,8 @@ const LARGE_RESPONSE_METHODS: [&str; 12] = [
 const SUBMIT_METHOD: &str = "chain_submit";
 /// Maximum number of concurrent `chain_submit` calls on one connection.
 const MAX_CONCURRENT_SUBMITS: usize = 16;
-/// Responses up to this many bytes are sent even if the budget is exhausted.
+/// Responses up to this many bytes are sent even if the memory budget for unread responses is
+/// exhausted.
 const SHORT_RESPONSE_BYTES: usize = 1 << 10;
 
 /// The memory budget for requests in flight, shared by all connections.
@@ -55,8 +56,9 @@ impl RequestBudget {
 
 /// The rate limiter and the budgets of one connection.
 pub(super) struct CallLimiter {
-    /// State of the rate limiter. Each call moves this time forward by `1 / RATE` seconds, and
-    /// calls are delayed once it is more than `MAX_BURST_CALLS` calls ahead of the present.
+    /// State of the rate limiter. Each call moves this time forward by `1 / MAX_CALLS_PER_SECOND`
+    /// seconds. Calls are delayed once it is more than `MAX_BURST_CALLS` such steps ahead of the
+    /// present.
     busy_until: Mutex<Instant>,
     connection_budget: Arc<Semaphore>,
     global_budget: RequestBudget,
@@ -144,7 +146,8 @@ impl CallLimiter {
                 None
             };
             if is_large || is_submit {
-                // Reject the call before it does any work if not even a short response would fit.
+                // Reject the call before it does any work if the budget for unread responses has no
+                // room even for a short response.
                 unread
                     .reserve(SHORT_RESPONSE_BYTES)
                     .ok_or(OVER_BUDGET_MESSAGE)?;

@@ -30,8 +30,8 @@ use crate::index::executed_transactions;
 pub(super) struct RestrictedApi {
     api: Api,
     viewer: Viewer,
-    /// Whether the caller has a visitor's token, which may submit only the actions of a credential
-    /// session.
+    /// Whether the caller has a visitor's token. A visitor may submit only enrolments, payments and
+    /// votes, and only from the account of its own session.
     is_visitor: bool,
 }
 
@@ -151,10 +151,12 @@ impl RestrictedApi {
             let state = api.node.ledger.state();
             let state = Reader(&*state);
             let may = || -> Result<bool, wmall_ledger::StateError> {
-                // Two more cases are allowed. Once the handover of governance (`HANDED_OVER`) has
-                // happened, members and validators may simulate transactions that the council
-                // sends. And on a chain without fees, a sender may name any fee payer, because the
-                // simulation cannot reveal that payer's balance.
+                // Two more cases are allowed:
+                //
+                // - Once governance has been handed over (`HANDED_OVER`), members and validators
+                //   may simulate transactions whose sender is the council.
+                // - On a chain without fees, a sender may name any fee payer, because the
+                //   simulation cannot reveal that payer's balance.
                 let proposes = unsigned.sender == council()
                     && state.get(&HANDED_OVER, &())?.is_some()
                     && (state.get(&MEMBERS, &own)?.is_some()
@@ -166,7 +168,8 @@ impl RestrictedApi {
         self.api.run_blocking(check).await
     }
 
-    /// Requires the transaction to be an enrolment, payment or vote sent by the caller's session.
+    /// Fails unless a visitor may submit this transaction. It must be an enrolment, payment or
+    /// vote, and its sender must be the account of the caller's session.
     fn check_session_action(&self, transaction: &Bytes) -> RpcResult<()> {
         let Transaction { unsigned, .. } = decode(&transaction.0).map_err(out_of_bounds_error)?;
         deny_unless(
@@ -223,8 +226,8 @@ impl RestrictedApi {
         self.api.run_blocking(check).await
     }
 
-    /// Returns the view, or an error if the transaction is executed and the caller may not see all
-    /// of it.
+    /// Returns the transaction status `view` unchanged if the caller may see it. Once the
+    /// transaction is in a block, the caller needs the right to see the whole transaction.
     async fn authorize_view(&self, view: TransactionView) -> RpcResult<TransactionView> {
         if view.height.is_some() {
             self.check_may_see_transaction(view.id).await?;
@@ -320,7 +323,8 @@ impl ChainApiServer for RestrictedApi {
         })
     }
 
-    /// Always denied, because the proof contains the whole batch.
+    /// Always denied to restricted callers, because a proof of ordering reveals every transaction
+    /// in the same batch.
     async fn order_proof(&self, _: Hex) -> RpcResult<Bytes> {
         Err(role_denied_error())
     }

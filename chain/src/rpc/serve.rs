@@ -131,7 +131,7 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
 
 impl Endpoint {
     async fn handshake_and_serve(self, stream: TcpStream, slot: OwnedSemaphorePermit) {
-        // A failure only makes short responses slower.
+        // Ignore a failure to set `TCP_NODELAY`, which only makes short responses slower.
         let _ = stream.set_nodelay(true);
 
         let Some(access) = self.access.clone() else {

@@ -109,8 +109,10 @@ impl Api {
         }
     }
 
-    /// Returns the ids of the reserve's assets that are worth less than the amount minted against
-    /// them, and up to ten merchants that are overdue in covering a settlement shortfall.
+    /// Returns two lists for the validator's status:
+    ///
+    /// - the ids of the assets in the reserve whose value is below the amount minted against them;
+    /// - up to ten merchants that are late in paying a settlement shortfall.
     fn underbacked_assets_and_overdue_merchants(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
         let state = self.node.ledger.view();
         let basket = reserve::basket(Reader(&state), now_ms)
@@ -126,8 +128,8 @@ impl Api {
         (underbacked.collect(), overdue.collect())
     }
 
-    /// Returns the recorded offenders that are still validators, and whether reports for the
-    /// storage rewards are missing.
+    /// Returns the keys of the current validators that `gov::OFFENDERS` lists for misbehaviour.
+    /// Also returns whether the reports on which storage rewards are based are missing.
     fn seated_offenders_and_storage_unattested(&self) -> (Vec<Hex>, bool) {
         let state = self.node.ledger.state();
         let state = Reader(&*state);

@@ -18,7 +18,7 @@ use crate::workers::{PROCESSOR_COUNT, Workers};
 /// connection's share of the worker threads.
 const MAX_COMBINED_TRANSACTIONS: usize = 8;
 const MAX_COMBINED_BYTES: usize = 4 << 10;
-/// Maximum number of calls in a group.
+/// Maximum number of submit calls whose signatures are verified together as one group.
 const MAX_CALLS_PER_GROUP: usize = 64;
 /// Queueing time after which another worker is started, because the running workers may be blocked
 /// on the disk.

@@ -12,7 +12,8 @@ use super::{Api, MAX_ITEMS_PER_CALL, state_unavailable_error};
 
 /// A subscription ends if its client does not accept a message within this time.
 const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The interval between attempts to fit a message into the client's budget.
+/// The interval between attempts to send a notification while the client's memory budget for unread
+/// responses is exhausted.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The JSON-RPC envelope of a notification, without the method, the subscription id and the result.
 const EMPTY_NOTIFICATION_JSON: &str =
@@ -23,7 +24,8 @@ fn slow_subscriber_message(height: u64) -> String {
 }
 
 impl Api {
-    /// Sends one notification. `height` is where the client resumes if it is too slow.
+    /// Sends one notification to a subscriber. If the subscriber does not accept it in time, fails
+    /// with an error that names `height` as the block from which to resume.
     async fn notify(
         &self,
         sink: &SubscriptionSink,
@@ -75,7 +77,8 @@ impl Api {
         let mut next = from;
 
         loop {
-            // A change after this point ends the next wait immediately.
+            // Mark the heights and the indexed range as seen before reading. If either changes
+            // during the read, the next wait for a change returns immediately.
             heights.mark_unchanged();
             indexed.mark_unchanged();
             loop {

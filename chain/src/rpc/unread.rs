@@ -35,7 +35,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of large responses being built concurrently: in total, and per connection.
 const MAX_CONCURRENT_LARGE_RESPONSES: usize = 8;
 const MAX_LARGE_RESPONSES_PER_CONNECTION: usize = 2;
-/// The error for a response that does not fit.
+/// The error message that replaces a response which would exceed the memory budget for unread
+/// responses.
 pub(super) const OVER_BUDGET_MESSAGE: &str = "too many responses are unread; read them and retry";
 
 /// The party that unread responses are charged to.
@@ -45,7 +46,7 @@ pub(super) enum Client {
     Connection(u64),
 }
 
-/// The budget of all connections.
+/// The memory budget for responses that clients have not read yet, shared by all connections.
 pub(super) struct ResponseBudget {
     bytes: Room<Client>,
     building: Arc<Semaphore>,
@@ -102,7 +103,7 @@ struct ResponseQueue {
     /// When the socket last accepted bytes, or the queue stopped being empty.
     progress: Instant,
     is_closed: bool,
-    /// The tasks that wait to read and to write.
+    /// Wakers of the two tasks that wait to read from and to write to the socket.
     wakers: [Option<Waker>; 2],
 }
 
@@ -148,7 +149,7 @@ impl UnreadResponses {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Charges this connection's responses to a token.
+    /// Makes this connection's unread responses count against the memory budget of an access token.
     pub(super) fn set_token(&self, name: Arc<str>) {
         self.queue().client = Client::Token(name);
     }
@@ -171,14 +172,16 @@ impl UnreadResponses {
         ]
     }
 
-    /// Charges a message that is about to be sent. Returns false, and charges nothing, if it does not fit.
+    /// Counts a message that is about to be sent against the memory budget. Returns false, and
+    /// counts nothing, if the message would exceed the budget.
     pub(super) fn try_charge(&self, length: usize) -> bool {
         self.reserve(length)
             .map(|reservation| self.push(length, reservation))
             .is_some()
     }
 
-    /// Charges a message that must be sent even if the budget is exhausted.
+    /// Counts a message against the memory budget, even if the budget is exhausted. Use this for
+    /// messages that must be sent.
     pub(super) fn charge(&self, length: usize) {
         let reservation = self.budget.place(self.queue().client.clone(), false);
         reservation.force(length as u64);

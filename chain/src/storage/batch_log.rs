@@ -358,7 +358,8 @@ impl BatchLog {
             .collect()
     }
 
-    /// Searches the open batches for a transaction.
+    /// Searches for a transaction in the open batches, which are those with a transaction that may
+    /// still take effect.
     pub(crate) fn find_transaction_in_open_batches(&self, id: &TransactionId) -> Option<Unsigned> {
         let prefix = |id: &TransactionId| {
             id.0.first_chunk()
@@ -389,7 +390,8 @@ impl BatchLog {
         })
     }
 
-    /// Marks a batch as open, and caches its content if it fits.
+    /// Marks a batch as open, meaning that one of its transactions may still take effect. Caches
+    /// its content if the cache has room.
     pub(crate) fn mark_open_and_cache(&self, digest: &Digest, held: Arc<LoadedBatch>) {
         lock(&self.table).set_content(digest, Some(held));
     }

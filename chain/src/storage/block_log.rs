@@ -35,8 +35,9 @@ const POSITION_KEY_PREFIX: u8 = b'b';
 const SUBTREE_KEY_PREFIX: u8 = b's';
 /// Index key of the journal position at which the next start begins to replay.
 const REPLAY_POSITION_KEY: &[u8] = b"r";
-/// Index key of a marker that is written once the index has loaded the history tree's leaves for
-/// blocks that may have been pruned from the journal. An index without it is rebuilt.
+/// Key of a marker in the block index. The marker is written once the index has loaded the history
+/// tree's leaves for old blocks, which the journal may no longer contain. An index without the
+/// marker is rebuilt.
 const HISTORY_LOADED_KEY: &[u8] = b"w";
 /// Name of the file that records the height of the first retained block.
 const FIRST_BLOCK_FILE: &str = "first-block";

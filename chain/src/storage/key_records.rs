@@ -34,15 +34,17 @@ pub(crate) struct KeyRecord {
 
 pub(crate) struct KeyRecords {
     directory: PathBuf,
-    /// Binds a record to its chain.
+    /// The subject that key records must carry. It identifies the chain, so that a record is valid
+    /// for only one chain.
     subject: String,
     key: KeyFile,
-    /// `None` for a file that this validator cannot open.
+    /// The key record in each file seen so far, or `None` for a file that this validator cannot
+    /// decrypt.
     known: Mutex<BTreeMap<FileId, Option<KeyRecord>>>,
 }
 
 impl KeyRecords {
-    /// Loads the copies in a validator's data directory.
+    /// Loads the local copies of key records from a validator's data directory.
     pub(crate) fn open(data_dir: &Path, chain: &ChainId, key: &KeyFile) -> io::Result<Self> {
         let subject = format!("channel {}", wmall_chain_api::Hex::from(chain.0));
         let this = Self {
@@ -128,8 +130,9 @@ impl KeyRecords {
         std::fs::read(self.directory.join(file.to_string()))
     }
 
-    /// Returns the decryption keys of all records, whoever signed them. This is safe because
-    /// decrypted content is verified against certificates, and is not trusted for its key.
+    /// Returns the decryption keys from all key records, whoever signed them. This is safe because
+    /// a successful decryption does not make content trusted: it is still verified against
+    /// certificates.
     pub(crate) fn all_keys(&self) -> SealKeys {
         let known = self.lock_known_records();
         let secrets = known

@@ -1,4 +1,5 @@
-//! The trie pages and the head, as the state database stores them.
+//! How the state database stores the pages of the state trie, and the head: the last block applied
+//! to them.
 
 use bincode::{Decode, Encode};
 use wmall_kv::Store;

@@ -60,7 +60,8 @@ pub(crate) struct LedgerState {
     stable: Option<CertifiedCheckpoint>,
     /// Previous stable checkpoints, for peers that learn of a checkpoint and request it shortly afterwards.
     previous_checkpoints: VecDeque<Checkpoint>,
-    /// See [`Self::take_changed_products`].
+    /// Ids of the mall's products that have changed since the last [`Self::take_changed_products`].
+    /// `None` means that any product may have changed.
     changed_products: Mutex<Option<BTreeSet<u32>>>,
 }
 
@@ -215,8 +216,9 @@ impl LedgerState {
         self.stable.as_ref()
     }
 
-    /// Whether the database has moved past the stable checkpoint while catching up. Until the next certificate, it
-    /// can neither prove nor copy that checkpoint's state.
+    /// Whether the state database holds changes from blocks after the stable checkpoint, as happens
+    /// while catching up. That checkpoint's state can then be neither proven nor copied, and
+    /// callers must wait for the next certificate.
     pub(crate) fn is_past_stable(&self) -> bool {
         let stable = self
             .stable()

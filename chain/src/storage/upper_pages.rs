@@ -5,8 +5,9 @@ use std::sync::{PoisonError, RwLock};
 
 use wmall_ledger::{PageId, Pages, StateError, is_inner};
 
-/// Number of cached levels: at most 69,905 inner pages, about 50 MiB. In a state of up to 30 million keys,
-/// the leaves are directly below these levels.
+/// Number of levels at the top of the state trie whose pages are never evicted from the cache. They
+/// hold at most 69,905 inner pages, about 50 MiB. In a state of up to 30 million keys, the leaves
+/// are directly below these levels.
 const ALWAYS_CACHED_TRIE_LEVELS: u8 = 5;
 /// Number of cached pages at which all pages below the top `ALWAYS_CACHED_TRIE_LEVELS` levels are evicted.
 ///

@@ -25,7 +25,8 @@ pub(super) type PageSet = BTreeMap<PageId, Option<Vec<u8>>>;
 #[derive(Default)]
 pub(super) struct Generation(OnceLock<NextGenerationLink>);
 
-/// The link from a generation that has ended to the next one.
+/// Links an outdated version (generation) of the state database to the version that the next write
+/// created.
 struct NextGenerationLink {
     /// The earlier content of the pages that were overwritten, or `None` if it is not known.
     overwritten: Option<PageSet>,

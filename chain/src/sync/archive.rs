@@ -412,7 +412,8 @@ impl ArchiveRecovery {
                 Ok(Some(found)) => return Ok(found),
                 Ok(None) => {}
                 Err(error) if error.is_permanent() => buckets.report_invalid(candidate),
-                // This error may be transient, so report it rather than a missing certificate.
+                // Remember this error, which may be transient. If no other file verifies, it is
+                // returned instead of an error that says that the certificate is missing.
                 Err(error) => failed = error,
             }
         }

@@ -23,7 +23,7 @@ pub(crate) use self::archive::{ArchiveRecovery, MinimumLag};
 pub(crate) use self::progress::SyncStatus;
 pub(crate) use self::serve::PeerRequestHandler;
 
-/// The handles that catching up needs, from either source.
+/// The handles needed to catch up with the chain, whether from peers or from the archive.
 pub(crate) struct Syncer {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) peers: Arc<Peers>,

@@ -205,7 +205,8 @@ impl ArchiveRecovery {
         ledger: &Ledger,
     ) -> Result<FetchedSegment, ArchiveError> {
         let _frame = Frame::enter("fetching a segment");
-        // The path includes the range, because the same file may be in use under another name.
+        // Put the range of blocks in the local path, as well as the file id. The archive may list
+        // the same file under another range, and that download may be in use.
         let ArchiveName {
             first, last, file, ..
         } = name;

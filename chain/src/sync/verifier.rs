@@ -141,7 +141,8 @@ impl ProvenBlock {
             .map_err(Rejection::Fork)
     }
 
-    /// Checks that blocks of the run agree with the local final blocks and continue from the local head.
+    /// Checks that the fetched blocks agree with this validator's final blocks, and continue from
+    /// the last block that it has executed.
     pub(super) fn check_extends(
         self,
         blocks: &[StoredBlock],
@@ -215,7 +216,8 @@ mod tests {
             );
         }
 
-        // To the ledger of another chain, these blocks are a conflicting history.
+        // A different chain's ledger must reject these blocks as a fork, because they conflict with
+        // its own.
         let foreign = ledger_with_blocks(&mut other).await;
         assert!(TrustedCheckpoint::verify_signatures(&certified, &foreign.client).is_err());
         assert!(matches!(

@@ -20,7 +20,8 @@ use crate::node::parts::ValidatorParts;
 use crate::node::run::run_on_disks;
 use crate::node::start::real_disks;
 
-/// Number of opaque transactions in one envelope.
+/// Number of dummy ("opaque") benchmark transactions that are packed into one real transaction,
+/// called an envelope.
 pub const OPAQUE_TRANSACTIONS_PER_ENVELOPE: usize = 126;
 const OPAQUE_BYTES: usize = 512;
 /// Number of envelopes (real transactions that each carry many opaque ones) that fill one batch.

@@ -107,8 +107,9 @@ async fn validator_recovers_from_disk_failures() {
             .as_ref()
             .is_some_and(|running| !running.task.is_finished())
         {
-            // Vary the failing operation: a failed sync marker goes unnoticed, since the marker is written
-            // again with the next batch.
+            // Fail a different disk operation each time, because not every failure stops the
+            // validator. A failed write of the journal's sync marker goes unnoticed, since the
+            // marker is written again with the next batch.
             disk.fail_at(disk.operations() + 1 + nonce % 17, fault);
             chain.put(round as usize % 3, nonce..nonce + 2).await;
             nonce += 2;

@@ -18,7 +18,7 @@ use crate::storage::decoded_batches::decode_batch;
 /// Digest of the checkpoint at block 200. It covers the hash of every block.
 const LAST_CHECKPOINT: &str = "8e1e9e399a043be0c4186c14cd7d44df340322c03b8714e953b4b451c508b561";
 
-/// The golden chain, with a data directory to run it in.
+/// A fixed reference ("golden") chain of blocks, with a data directory in which to execute it.
 struct GoldenChain {
     genesis: Genesis,
     blocks: Vec<Vec<Transaction>>,
@@ -186,7 +186,8 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     let last = wanted.len() as u64;
 
     disk.fail_at(operation, Fault::PowerCut);
-    // The run fails, unless nothing waits for the failed operation.
+    // Ignore the result. The power cut makes execution fail only if something waits for the disk
+    // operation that failed.
     let _ = golden
         .open(&disk)
         .and_then(|mut opened| golden.run(&mut opened, last, &mut executed));

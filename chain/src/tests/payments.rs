@@ -101,7 +101,7 @@ async fn status_reports_pending_dropped_and_expired() {
 
     let now = wmall_runtime::clock::now_ms();
     let mut ids = Vec::new();
-    // Both wait for an earlier nonce.
+    // Both transactions stay pending, because a transaction with an earlier nonce is missing.
     for (nonce, until) in [(2, now + 600_000), (9, now + 1_500)] {
         let unsigned = Unsigned::new(
             &chain.genesis.id(),

@@ -110,7 +110,8 @@ async fn successor_chain_inherits_last_state() {
 
     for config in &mut chain.configs {
         std::fs::remove_dir_all(&config.raw.data_dir).unwrap();
-        // The old keys would have to rejoin, and there is no running quorum to admit them.
+        // Give the successor's validators new keys. An old key without its vote log would have to
+        // rejoin, which needs a running quorum, and there is none.
         std::fs::remove_file(&config.raw.key).unwrap();
         init(config, InitOptions::default()).unwrap();
         files
@@ -166,8 +167,8 @@ async fn snapshot_restores_state_and_proves_old_blocks() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn split_snapshot_restores_state() {
-    // The index of so small a state has room for only a few splits, so a part must be able to hold
-    // the largest table.
+    // Choose a part size that forces splits but still holds the largest table. The snapshot index
+    // of such a small state allows only a few splits.
     take_fetch_and_load(Some(1400)).await;
 }
 
@@ -339,7 +340,8 @@ async fn view_keeps_its_state_while_blocks_become_final() {
         );
     }
 
-    // The old views have read old pages, which must not have entered the cache that execution reads.
+    // The current state must still be up to date. The outdated trie pages that the old views read
+    // must not have entered the page cache that execution uses.
     assert_eq!(ledger.next_nonce(&(user, 0)), Ok(6));
     drop((views, ledger));
     chain.stop_all().await;

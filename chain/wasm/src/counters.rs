@@ -12,7 +12,8 @@ use crate::limits::{
     FRAME_OVERHEAD, InvalidCode, MAX_STACK, STEPS_PER_MEMORY_PAGE, check_count_limit,
 };
 
-/// Cost in steps of the instructions injected at a function's entry, and in each loop iteration.
+/// Steps charged for the injected metering code itself: once on entry to a function, and once in
+/// each loop iteration. A step is the cost of one simple instruction.
 const FUNCTION_ENTRY_STEP_COST: u64 = 32;
 const LOOP_ITERATION_STEP_COST: u64 = 8;
 
@@ -64,7 +65,7 @@ fn step_cost_of(operator: &Operator<'_>) -> Result<u64, InvalidCode> {
         | I64RemS
         | I64RemU
         | BrTable { .. } => 4,
-        // A load can miss the processor's cache.
+        // Memory loads cost extra, because they can miss the processor's cache.
         I32Load { .. }
         | I32Load8S { .. }
         | I32Load8U { .. }

@@ -58,7 +58,7 @@ impl Function {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stop;
 
-/// The ledger, as a running contract uses it.
+/// The interface through which a running contract accesses the ledger and pays for its computation.
 pub trait Host {
     /// Deducts `work`, in the ledger's unit of computation, from the call's budget. Returns the
     /// remaining budget.
@@ -68,7 +68,8 @@ pub trait Host {
     /// Returns [`Stop`] once the limit is exceeded.
     fn charge(&mut self, work: u64) -> Result<u64, Stop>;
 
-    /// Responds to any function but [`Function::Response`]. The fields have no control characters.
+    /// Executes a host function for the contract, and returns the response. It is never called with
+    /// [`Function::Response`]. `fields` are the arguments, and contain no control characters.
     ///
     /// # Errors
     ///

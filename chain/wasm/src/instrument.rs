@@ -35,7 +35,8 @@ const BASE_LOAD_WORK: u64 = 1024;
 const LOAD_WORK_PER_CODE_BYTE: u64 = 3;
 const LOAD_WORK_PER_SECTION_ITEM: u64 = 32;
 
-/// A valid module with its counters.
+/// A validated WebAssembly module, rewritten with instructions that meter its steps, stack and
+/// memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Instrumented {

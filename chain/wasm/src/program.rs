@@ -35,7 +35,7 @@ pub struct Run {
     /// Whether the method returned. Traps are not distinguished, because engines name them
     /// differently.
     pub result: Result<(), Stop>,
-    /// The steps that the counters have charged.
+    /// The number of metered steps that the call was charged for.
     pub steps: u64,
 }
 
@@ -101,7 +101,7 @@ struct ContractCallState<'a> {
     host: &'a mut dyn Host,
     /// The step counter and the memory. `None` until the module is instantiated.
     exports: Option<(Global, Memory)>,
-    /// The value to which the host last set the counter.
+    /// The number of steps that the host last granted to the contract, by setting its step counter.
     granted: i64,
     steps: u64,
     response: String,
@@ -197,7 +197,8 @@ impl Program {
             return Ok(known.clone());
         }
 
-        // A bug in a parser must not stop every validator.
+        // Treat a panic during compilation as invalid code. Otherwise a contract that triggers a
+        // parser bug would stop every validator.
         let compiled = catch_unwind(|| Self::compile(code));
         let program = Arc::new(
             compiled
@@ -228,12 +229,14 @@ impl Program {
         let instrumented = instrument(code)?;
 
         let mut config = Config::default();
-        // The stack counter traps long before these limits.
+        // Set the interpreter's own stack limits so high that the injected stack counter always
+        // traps first.
         config
             .set_max_recursion_depth(2 * (MAX_STACK / FRAME_OVERHEAD) as usize)
             .set_max_stack_height(256 * MAX_STACK as usize);
 
-        // An engine never frees code, so each module has its own.
+        // Give each module its own interpreter engine, because an engine never frees the code that
+        // it has compiled.
         let engine = Engine::new(config.compilation_mode(CompilationMode::Eager));
         let module = Module::new(&engine, &instrumented.code)
             .map_err(|why| InvalidCode::Malformed(why.to_string()))?;

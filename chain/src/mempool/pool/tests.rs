@@ -78,7 +78,9 @@ fn lane_is_taken_in_nonce_order_without_gaps() {
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 9), (1, 10)]);
 }
 
-/// The lane's first transaction could not pay. The later ones must not be put into block after block.
+/// A block skips a lane's first transaction, for example because it cannot pay. The lane's later
+/// transactions must wait until that nonce is submitted again, instead of being batched and skipped
+/// in every block.
 #[test]
 fn rewound_lane_waits_for_skipped_nonce() {
     let mut pool = Pool::new(10);
@@ -243,7 +245,8 @@ fn in_flight_nonce_is_not_a_gap() {
         Err(PoolRejection::Full)
     );
 
-    // The preceding transaction could not pay, which does leave a gap.
+    // If the preceding transaction was skipped because it could not pay, the lane does have a nonce
+    // gap.
     pool.rewind_lane(&lane, 1, 1);
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
 }

@@ -144,7 +144,8 @@ pub(crate) struct Snapshots {
     directory: PathBuf,
     /// Interval between snapshots, in blocks.
     interval: u64,
-    /// Size in bytes above which a part is split.
+    /// A snapshot stores the state in several files, called parts. A part larger than this many
+    /// bytes is split.
     pub(crate) part_bytes: usize,
     /// The complete snapshots, oldest first.
     known: Mutex<Vec<Arc<LocalSnapshot>>>,

@@ -14,7 +14,8 @@ use super::succeed::InheritedSnapshot;
 /// Maximum number of state entries read for one page of balances.
 const MAX_ENTRIES_PER_BALANCE_PAGE: usize = 10_000;
 
-/// The state of a successor before its first block.
+/// The state of a successor chain before its first block. A successor is a new chain that starts
+/// from an earlier chain's last state.
 pub(crate) struct OpeningState {
     inherited: InheritedSnapshot,
     genesis: Genesis,

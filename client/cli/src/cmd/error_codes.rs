@@ -1,6 +1,6 @@
 //! The error codes that the command line adds to those of the store and the ledger.
 
-/// Each code with its meaning, for the manual's reference.
+/// The command line's own error codes, each with its meaning. The reference manual lists them.
 pub(super) const CLI_ERROR_CODES: &[(&str, &str)] = &[
     (
         "bad_config",

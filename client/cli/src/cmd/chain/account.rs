@@ -55,7 +55,8 @@ pub(crate) fn parse_account(text: &str) -> Result<AccountArg, String> {
     }
 }
 
-/// Returns the address of an account, or its name if it belongs to the ledger.
+/// Formats an account for display: its address or, for one of the ledger's built-in accounts, its
+/// name in parentheses.
 pub(crate) fn address(id: impl Into<Hex>) -> String {
     let id = AccountId(id.into().0);
     account_name(&id).map_or_else(

@@ -27,7 +27,7 @@ pub(crate) enum AllowanceCommand {
     },
 }
 
-/// An account's allowance.
+/// How much more an account without a permit may add to a restricted chain.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct AllowanceLeft {
     /// The units that are left, or null if the account needs no allowance.

@@ -32,7 +32,8 @@ pub(crate) enum DraftCommand {
 pub(crate) struct Draft {
     id: Hex,
     sender: AccountId,
-    /// The account that pays the fee, and whose permit applies.
+    /// The account that pays the fee. If using the chain requires a permit, this account's permit
+    /// is the one that counts.
     fee_payer: AccountId,
     summary: String,
     module: Option<&'static str>,

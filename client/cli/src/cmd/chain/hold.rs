@@ -66,7 +66,7 @@ pub(crate) enum HoldCommand {
     },
 }
 
-/// An open hold in a list.
+/// An entry in a list of open holds. A hold is an amount that a payer has reserved for a payee.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ListedHold")]
 pub(crate) struct ListedHold {

@@ -80,10 +80,11 @@ pub(crate) async fn transfer(
     pay(context, chain, &act, Some(plain.body()), &args.execute).await
 }
 
-/// Sends the payment `act`, unless its reference has already been used.
+/// Sends the payment `act`, unless the sender has already used its reference, the id that prevents
+/// paying twice.
 ///
-/// `plain` is the same payment without a note. If given, it is sent instead when the note is empty,
-/// because it also works under protocol 1.
+/// `plain` is the same payment in a form that has no note (memo and reference). If it is given and
+/// the note is empty, it is sent instead, because that form also works under protocol 1.
 pub(crate) async fn pay(
     context: &Context,
     chain: &ChainClient,

@@ -13,7 +13,8 @@ fn id_of_action(action: &ClosingAction) -> String {
     hash.to_hex()[..32].into()
 }
 
-/// An account's positions, and the ids of their closing actions.
+/// An account's open positions, which are the amounts that it holds or owes in modules. Each comes
+/// with the id of the action that closes it, if there is one.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ShownPositions {
     #[serde(flatten)]

@@ -58,7 +58,8 @@ pub(crate) struct Done {
     repeated: bool,
 }
 
-/// Describes the result of a transaction that repeats the reference of the transaction `first`.
+/// Describes a transaction that moved no funds because the earlier transaction `first` had already
+/// used the same payment reference.
 pub(crate) fn describe_repeat(first: Hex) -> String {
     format!("not paid again, because {first} has used the reference")
 }

@@ -1,4 +1,4 @@
-//! `wmall chain token`.
+//! `wmall chain token`: creates access tokens for a validator's RPC server.
 
 use wmall_chain_api::{Token, TokenRole};
 

@@ -263,7 +263,8 @@ fn print_ordered(context: &Context, id: Hex, height: u64) -> Outcome {
     })
 }
 
-/// Prints the result of the transaction that first used a reference.
+/// Reports a duplicate payment by printing the result of the earlier transaction that used the same
+/// payment reference.
 pub(crate) async fn print_repeated(
     context: &Context,
     chain: &ChainClient,

@@ -36,7 +36,8 @@ pub(crate) struct VerifyArgs {
     save: Option<PathBuf>,
 }
 
-/// The result for a block, or with --proof for a proof file.
+/// The output of `wmall chain verify`: the verified block or, with `--proof`, what the proof file
+/// proves.
 #[derive(Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(crate) enum Verified {

@@ -83,11 +83,13 @@ async fn run_drain(
     preview: String,
 ) -> Result<(), Failure> {
     if args.consent.dry_run {
-        // Print the numbers first, even if the operation would be rejected.
+        // Print the preview of the drain before checking the operation, so that the user sees it
+        // even if the operation would be rejected.
         let view = store.drain_view(place).await?;
         context.format.print(&view, |_| preview.clone())?;
         if view.job.is_some() && matches!(operation, Operation::Drain(_)) {
-            // The drain is already in progress, so the real command would attach to it.
+            // The dry run succeeds: the drain is already in progress, so a real run would only
+            // follow the existing job.
             return Ok(());
         }
         return consent::should_proceed(args.consent, store, &operation, &preview)

@@ -1,4 +1,5 @@
-//! `wmall user grants`.
+//! `wmall user grants`: turns the enforcement of read grants on or off. While it is off, any user
+//! may read any file whose CID it knows.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,8 @@ use wmall_proto::grant::Enforcement;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 
-/// How long `on` waits for the existing objects to be indexed.
+/// How long `wmall user grants on` waits for the existing objects to be indexed. Read grants are
+/// enforced only once that has finished.
 const INDEXING_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -13,7 +13,7 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::{format_bytes, format_capacity_ratio, format_forecast_date, table};
 
-/// Number of most recent segments to measure.
+/// Number of most recent archive segments from which the chain's growth rate is measured.
 const MEASURED_SEGMENTS: u64 = 100;
 const PAGE_SIZE: u32 = 1000;
 /// Milliseconds per day.
@@ -32,14 +32,16 @@ pub(crate) struct ChainGrowth {
     bytes_per_day: u64,
     /// Disk space used per day, in bytes, including the redundancy of the archive's pool.
     stored_per_day: u64,
-    /// When the completeness ratio reaches 0.70, 0.85 and 1.00 if only the chain grows.
+    /// When the cluster will be 70%, 85% and 100% full (its completeness ratio), if the chain's
+    /// archive is the only data that grows.
     alone: Vec<ChainCrossing>,
 }
 
-/// Forecast of when the chain's growth alone takes the completeness ratio to a threshold.
+/// Forecast of when the cluster's fullness (its completeness ratio) will reach a threshold, if the
+/// chain's archive is the only data that grows.
 #[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
 struct ChainCrossing {
-    /// The threshold, in millionths.
+    /// The threshold for how full the cluster is, in millionths.
     ratio_ppm: u64,
     /// Whether the threshold has already been reached.
     reached: bool,
@@ -49,8 +51,8 @@ struct ChainCrossing {
 }
 
 impl ChainCrossing {
-    /// Extrapolates when the threshold is reached, assuming that the ratio is proportional to the bytes
-    /// needed.
+    /// Estimates when the cluster will be `ratio_ppm` millionths full, if it grows by `per_day`
+    /// bytes a day. Assumes that its fullness is proportional to the bytes that its data needs.
     fn extrapolate(ratio_ppm: u64, capacity: &CapacityReport, per_day: u64, now_ms: u64) -> Self {
         // If too few nodes are in service for a pool's redundancy, the completeness ratio does not
         // measure disk space. Use the actual fill level of the disks instead.
@@ -103,7 +105,8 @@ impl ChainGrowth {
             let name: ArchiveName = entry.name.as_str().parse().ok()?;
             (name.file == entry.record.file).then_some((name, entry.record.size))
         };
-        // A segment name beyond the chain's height cannot belong to this chain.
+        // Ignore a segment file whose name claims blocks above the chain's current height. It
+        // cannot belong to this chain.
         let known = |(name, _): &(ArchiveName, u64)| name.last.0 <= height;
         let all: Vec<(ArchiveName, u64)> = entries
             .iter()

@@ -1,4 +1,5 @@
-//! Commands for identities and access: `node token`, `node revoke`, `run_user_command` and `dashboard`.
+//! Commands for identities and access: `wmall node token`, `wmall node revoke`, `wmall user` and
+//! `wmall dashboard`.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -26,7 +26,7 @@ pub(crate) struct RecoverArgs {
     pub(crate) yes: bool,
 }
 
-/// Saves a snapshot of a stopped member's state, with its whole log applied.
+/// Saves a snapshot of a stopped metadata node's state, with every entry of its Raft log applied.
 pub(crate) async fn save_stopped_member_snapshot(
     context: &Context,
     file: &Path,
@@ -75,7 +75,8 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
     })
 }
 
-/// Describes where the member's log ends, and what a recovery would lose.
+/// Describes where this metadata node's Raft log ends, and what would be lost by recovering from
+/// it.
 fn describe_losses(standing: &Standing) -> String {
     let Standing {
         member,

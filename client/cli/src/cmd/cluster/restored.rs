@@ -25,11 +25,13 @@ pub(super) const RESTORE_WARNING: &str = "warning: scopes, access keys, public b
 pub(crate) struct Restored {
     #[serde(flatten)]
     pub(super) summary: SnapshotSummary,
-    /// The value of `--life` for the other members.
+    /// The incarnation id of this restore. Pass it as `--life` when restoring the other metadata
+    /// nodes.
     pub(super) life: String,
 }
 
-/// A right or a rule that may have changed since the backup.
+/// An access right or a setting that an operator should review after a metadata restore, because
+/// the restore has undone any change made to it since the backup.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Reviewed {
     /// `revoked`, `user`, `access key`, `read grants`, `bucket`, `right`, `versioning`, `cors`,

@@ -1,4 +1,5 @@
-//! The changes that `wmall capacity plan` and `forecast` assume.
+//! The options that describe hypothetical changes to the cluster, such as new hardware or data
+//! growth, for `wmall capacity plan` and `wmall capacity forecast`.
 
 use clap::Args;
 use wmall_client::Client;

@@ -26,7 +26,8 @@ pub(crate) struct ShownStatus {
     status: ClusterStatus,
     /// The gateways that should be running.
     gateways: Vec<GatewayTraffic>,
-    /// The store's findings, each cause before its consequences. `wmall health` adds those of the chain.
+    /// The store's failed health checks, with each cause listed before its consequences. The
+    /// chain's are not included; `wmall health` reports those too.
     findings: Vec<Diagnosed>,
     /// Progress towards full redundancy.
     recovery: Recovery,
@@ -35,7 +36,7 @@ pub(crate) struct ShownStatus {
     endangered: Vec<Endangered>,
     /// The unfinished jobs. Empty if the caller is an ordinary user.
     active_jobs: Vec<JobProgress>,
-    /// The mirrors that report to the cluster.
+    /// The mirror services, which copy buckets, that report their status to this cluster.
     mirrors: Vec<MirrorLag>,
     /// The cluster's traffic in the last hour, oldest first. This history restarts when the leader
     /// changes.

@@ -148,7 +148,8 @@ pub(crate) enum DiskCommand {
     },
 }
 
-/// A node or disk, with the redundancy grades of the chunks stored on it.
+/// A node or disk, with a summary of the chunks stored on it by grade: how much redundancy they
+/// have left.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Graded<T> {
     #[serde(flatten)]

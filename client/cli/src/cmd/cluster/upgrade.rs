@@ -57,7 +57,7 @@ struct Process {
     release: Option<Release>,
 }
 
-/// The releases of all processes.
+/// The software release that each metadata node, data node and validator runs.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Releases {
     feature_level: u32,

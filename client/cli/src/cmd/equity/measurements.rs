@@ -11,7 +11,7 @@ use wmall_proto::holdings::Holdings;
 
 type DiskKey = [u8; 32];
 
-/// The sums over one disk's samples.
+/// One disk's measurements, added up over all the samples taken in a reward period.
 #[derive(Debug, Default, Encode, Decode)]
 struct DiskSums {
     node: String,
@@ -33,10 +33,12 @@ struct PeriodSums {
     disks: BTreeMap<DiskKey, DiskSums>,
 }
 
-/// Passed and failed challenges by disk.
+/// How many storage challenges (checks that a disk still has its data) each disk has passed and
+/// failed.
 type ChallengeCounts = BTreeMap<DiskKey, (u64, u64)>;
 
-/// The content of an attestor's state file.
+/// The disk measurements that an attestor has collected for the storage rewards. They are saved in
+/// its state file.
 #[derive(Debug, Default, Encode, Decode)]
 pub(super) struct Measurements {
     /// The sums of the current reward period and of the previous one, by period number.
@@ -48,7 +50,8 @@ pub(super) struct Measurements {
 }
 
 impl Measurements {
-    /// Adds a sample to a period, and forgets all periods before the preceding one.
+    /// Adds a sample of the disks' measurements to a reward period. Discards the totals of all
+    /// earlier periods except the one directly before it.
     pub(super) fn add_sample(&mut self, period: u32, sample: &Holdings) {
         self.periods
             .retain(|number, _| number.saturating_add(1) >= period);
@@ -63,10 +66,10 @@ impl Measurements {
         let sums = self.periods.entry(period).or_default();
         sums.samples += 1;
         for disk in &sample.disks {
-            // The challenge counters are cumulative, so subtract their values in the previous
-            // sample. The very first sample adds nothing, because its challenges predate the
-            // measurement. If `tally` has changed, a new leader has counted from 0, so nothing is
-            // subtracted.
+            // The counts of storage challenges are cumulative, so subtract their values in the
+            // previous sample. The very first sample adds nothing, because its challenges happened
+            // before measuring began. If the counters' id (`tally`) has changed, a new metadata
+            // leader has restarted them from 0, so nothing is subtracted.
             let (passed, failed) = match &before {
                 None => disk.challenges,
                 Some((tally, counts)) => counts
@@ -93,9 +96,11 @@ impl Measurements {
         }
     }
 
-    /// Returns each node's figures for a period and the keys of its disks, ordered by node name. A
-    /// disk's bytes count only if the disk passed a challenge and was never quarantined in the
-    /// period.
+    /// Returns each data node's storage measurements for a reward period, with the keys of its
+    /// disks, ordered by node name.
+    ///
+    /// A disk's stored bytes count only if, during the period, it passed at least one storage
+    /// challenge and was never quarantined.
     pub(super) fn node_figures_for_period(
         &self,
         period: u32,

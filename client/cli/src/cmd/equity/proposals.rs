@@ -32,17 +32,18 @@ pub(crate) struct MotionArgs {
     seats: bool,
 }
 
-/// A proposal, with its measures decoded.
+/// A governance proposal, with the actions that it would execute (its measures) in decoded form.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ShownProposal")]
 pub(crate) struct ShownProposal {
     #[serde(flatten)]
     proposal: Proposal,
-    /// Each measure's module, action and summary.
+    /// The module, decoded content and summary of each action that the proposal would execute.
     actions: Vec<Value>,
     /// Why the proposal was not executed although it passed.
     failure: Option<String>,
-    /// The options, if a script counts the ballots. `yes` and `no` are then 0.
+    /// The options that voters choose from, if the proposal is a poll whose ballots are counted by
+    /// a script. The vote counts `yes` and `no` are then 0.
     poll: Option<Poll>,
 }
 

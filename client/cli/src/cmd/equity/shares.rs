@@ -147,12 +147,13 @@ pub(crate) enum EquityCommand {
 pub(crate) struct ShownEquity {
     #[serde(flatten)]
     equity: Overview,
-    /// The time of the next quarterly release, in milliseconds since the Unix epoch.
+    /// The time of the next quarterly release of WMALL, in milliseconds since the Unix epoch. Null
+    /// if none is scheduled.
     next_release_ms: Option<u64>,
     rewards: rewards::Overview,
 }
 
-/// What an account can claim, in units of POINT.
+/// The dividends and rewards that an account can claim, in units of POINT.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Claimable {
     #[serde(with = "Decimal")]

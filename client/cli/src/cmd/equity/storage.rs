@@ -50,7 +50,7 @@ pub(crate) enum RewardCommand {
     },
 }
 
-/// A data node's result in one period.
+/// A data node's storage reward for one reward period.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct NodePeriod {
     period: u32,

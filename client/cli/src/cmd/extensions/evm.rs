@@ -227,8 +227,9 @@ async fn deploy_token_and_draft_appointment(
         .body()
     };
 
-    // Check the decision with a placeholder token first, so that no gas is spent if the ledger
-    // would reject it.
+    // Before deploying the ERC-20 token, check the decision that appoints the bridge's signers,
+    // using a placeholder for the token. No gas is then spent if the ledger would reject that
+    // decision.
     let trial = chain
         .draft(appoint(Token {
             evm_chain: 0,

@@ -21,30 +21,34 @@ use crate::cmd::loyalty::merchant::format_point;
 pub(crate) struct EvmStatus {
     #[serde(flatten)]
     ledger: Overview,
-    /// The token in the latest block. Null without an EVM node.
+    /// The state of the ERC-20 token contract in the latest EVM block. Null if no EVM node was
+    /// given.
     token: Option<TokenStatus>,
-    /// The vaults on the EVM node's chain.
+    /// The state of each stablecoin vault on the EVM chain that the given node serves.
     terms: Vec<VaultStatus>,
 }
 
 #[derive(Clone, Copy, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum CrossingState {
-    /// The committee has not signed or attested yet.
+    /// The bridge's committee of signers has not yet signed or attested this movement of funds.
     AwaitsSigners,
     /// The committee has signed, and anyone can mint the tokens with `evm relay`.
     AwaitsRelay,
     /// The transaction is in an EVM block that is not final yet.
     AwaitsFinality,
-    /// The release waits for the daily limit, or for the end of a pause.
+    /// The ledger has not released the funds yet, because of the bridge's daily limit or because
+    /// the bridge is paused.
     AwaitsRelease,
     /// The gateway has not paid the withdrawal yet.
     AwaitsGateway,
-    /// The deadline has passed. The transfer will be refunded unless it was minted.
+    /// The transfer's deadline has passed. It will be refunded, unless its tokens were minted on
+    /// the EVM chain.
     Expired,
     Delivered,
     Refunded,
-    /// A deposit is final, and its gateway credits it.
+    /// A stablecoin deposit is final on the EVM chain. Its gateway is responsible for crediting it
+    /// on the ledger.
     Deposited,
 }
 

@@ -54,13 +54,13 @@ struct Step {
     balances: BTreeMap<String, Vec<String>>,
 }
 
-/// One call of a test.
+/// The outcome of one contract call from a test file.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct TestedCall {
     method: String,
     /// Null if the call failed.
     work: Option<u64>,
-    /// The output, or the failure.
+    /// The contract call's output, or a description of why the call failed.
     result: String,
     /// The expectations that did not hold.
     mismatches: Vec<String>,

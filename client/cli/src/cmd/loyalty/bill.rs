@@ -1,4 +1,4 @@
-//! `wmall points refund-bill`.
+//! `wmall points refund-bill`: lets a merchant refund a bill that a customer has paid.
 
 use wmall_chain_runtime::bills::{Bill, Refund};
 use wmall_chain_runtime::mall::Act;

@@ -111,11 +111,11 @@ impl BalancesArgs {
 /// The result of importing opening balances.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct OpeningBalances {
-    /// Number of members in the file.
+    /// Number of customers (members of the merchant's points program) in the imported file.
     members: u64,
-    /// The sum of their points.
+    /// The total points of all customers in the imported file.
     points: String,
-    /// Balances that this run recorded. Null for a dry run.
+    /// How many opening balances this import recorded on the ledger. Null for a dry run.
     recorded: Option<u64>,
     #[serde(flatten)]
     findings: Findings,

@@ -178,13 +178,15 @@ pub(crate) enum LinkCommand {
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "PointsBalance")]
 pub(crate) struct PointsBalance {
-    /// The points under the member number, or in the wallet.
+    /// The points that the customer holds: those recorded under the requested member number, or
+    /// those in the requested wallet.
     balance: String,
     /// Points that the customer owes. Later awards repay this debt first.
     debt: String,
     /// The wallet that the member number is linked to. Its points are not in `balance`.
     linked: Option<AccountId>,
-    /// Awarded points that are not issued yet.
+    /// Points that the merchant has awarded to the customer, but that the ledger has not issued
+    /// yet.
     pending: String,
 }
 

@@ -36,9 +36,11 @@ pub(crate) struct TradeArgs {
 }
 
 impl TradeArgs {
-    /// Quotes and sends a trade of `--points` of `merchant`'s loyalty points. `trade` builds the
-    /// kind of trade from the merchant's account. The worst acceptable result is `--limit`, or else
-    /// the quote adjusted by the slippage.
+    /// Gets a price quote for trading `--points` of `merchant`'s loyalty points, and sends the
+    /// trade. `trade` builds the kind of trade, given the merchant's account.
+    ///
+    /// The trade carries a price limit, which protects the sender if the rate changes. It is
+    /// `--limit` if given, and otherwise the quote adjusted by the allowed slippage.
     pub(crate) async fn run(
         self,
         context: &Context,
@@ -131,7 +133,8 @@ pub(crate) enum ExchangeCommand {
     },
 }
 
-/// The two sides of a trade, as decimal strings in the assets FROM and TO.
+/// A price quote: the trader pays `give` in the asset FROM, and receives `get` in the asset TO.
+/// Both are decimal strings.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Quote {
     give: String,

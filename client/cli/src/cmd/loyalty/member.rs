@@ -1,4 +1,5 @@
-//! `wmall member`: the council's members, and merchants' staff.
+//! `wmall member`: manages the consortium's members, through council decisions, and the staff of
+//! merchants.
 
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
 use wmall_chain_runtime::queries;
@@ -223,10 +224,12 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
     draft_and_save_decision(context, chain, act.body(), &args.out).await
 }
 
-/// Warns if the council is replacing a suspended member's key, and the new key does not apply yet.
-/// Ending the suspension now would let the old key pay again, and cancel the replacement.
+/// Warns if the council is replacing a suspended member's key, and the new key has not taken effect
+/// yet. If the suspension ended now, whoever holds the old key could make payments again, and could
+/// cancel the replacement.
 ///
-/// The ledger still allows this, because it is the only way to withdraw a mistaken replacement.
+/// The ledger still allows ending the suspension, because that is the only way to withdraw a
+/// mistaken replacement.
 async fn warn_of_pending_key_replacement(chain: &ChainClient, account: &AccountId) {
     const RISK: &str = "if this decision takes effect before that, the old key can pay again, \
                         and can cancel the recovery";

@@ -13,7 +13,8 @@ fn unquoted(cell: &str) -> &str {
     wmall_chain_api::normalise_id(cell).trim_matches('"').trim()
 }
 
-/// Returns the number and the reference of a line, or `None` for a header or a spreadsheet's empty row.
+/// Splits a line into a customer's member number and the reference of a sale. Returns `None` for a
+/// header or a spreadsheet's empty row.
 fn split_line(line: &str) -> Result<Option<(String, String)>, String> {
     let cells = wmall_till::cells(&line.replace('，', ","));
     if cells.len() > 2 {
@@ -47,8 +48,9 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<MemberNumbers, Stri
             continue;
         }
 
-        // The card of the referenced sale will be assigned to this member number, and a card can be
-        // moved to the new secret only once. So reject any line whose number may be wrong.
+        // Reject any line whose member number may be wrong. The customer balance ("card") on which
+        // the referenced sale was booked will be assigned to this number. A card can be moved to
+        // the new secret only once, so a wrong move cannot be redone.
         if profile.member(&number)?.is_none() {
             return Err(format!("{line:?}: the number stands for a guest"));
         }

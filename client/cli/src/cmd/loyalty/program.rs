@@ -82,7 +82,8 @@ pub(crate) enum PointsCommand {
     RefundBill(super::bill::RefundBillArgs),
 }
 
-/// A price in POINT per point.
+/// The exchange rate of a merchant's loyalty points: the price of one point in the shared currency
+/// POINT.
 #[derive(Serialize, JsonSchema)]
 struct ShownRate {
     price: String,
@@ -110,7 +111,8 @@ impl From<Posted> for ShownRate {
     }
 }
 
-/// A merchant's points. Quantities are decimal strings with the decimals of the points, or of POINT.
+/// The state of a merchant's loyalty points program. Quantities are decimal strings: points use the
+/// program's number of decimals, and money uses the decimals of the currency POINT.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "MerchantPoints")]
 pub(crate) struct MerchantPoints {
@@ -120,12 +122,13 @@ pub(crate) struct MerchantPoints {
     name: String,
     decimals: u8,
     supply: String,
-    /// The points under member numbers.
+    /// The total points that customers hold under their member numbers, as opposed to in wallets.
     held: String,
-    /// The debts of all customers.
+    /// The total points that customers owe to this merchant.
     debt: String,
     rate: Option<ShownRate>,
-    /// Whether the rate has expired. Always false while `blocked` is set.
+    /// Whether the merchant's exchange rate has expired. Always false while `blocked` gives a
+    /// reason why the merchant cannot award points.
     is_stale: bool,
     /// A change of the rate that is not in force yet.
     next_rate: Option<ShownRate>,
@@ -134,12 +137,13 @@ pub(crate) struct MerchantPoints {
     required: Option<String>,
     /// The part of the deposit that can be withdrawn.
     excess: Option<String>,
-    /// The time by which a shortfall must be covered.
+    /// The deadline for topping up the merchant's deposit if it is below the required amount, in
+    /// milliseconds since the Unix epoch.
     cover_by_ms: Option<u64>,
     /// Why the merchant cannot award points, if it cannot.
     blocked: Option<String>,
-    /// The outstanding points and the deposit needed to cover them, without the period's movements.
-    /// Null before protocol 4.
+    /// The points that the merchant owes its customers, and the deposit needed to back them. Does
+    /// not list how the points changed in the current settlement period. Null before protocol 4.
     liability: Option<wmall_chain_runtime::settlement::Liability>,
 }
 
@@ -370,8 +374,9 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
             let key = load_key_file(&sign.key)?;
             let chain = context.chain()?;
 
-            // Check the secret before saving it: any key but the merchant's derives a secret that
-            // matches no member number.
+            // The member secret is derived from the given key, so verify it against the chain
+            // before saving it. Any key other than the merchant's gives a secret with which no
+            // customer can be found.
             SecretArgs::default()
                 .load_verified(&chain.points(&key.account()).await?, Some(&key))?
                 .save(&out)

@@ -249,13 +249,14 @@ fn describe_backing(backing: &Backing, labels: &AssetLabels) -> String {
     )
 }
 
-/// The backing of POINT, with the part that no holder can withdraw now.
+/// The reserves that back the currency POINT. Also lists the gateways whose part of those reserves
+/// cannot be withdrawn at present.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ShownBacking {
     #[serde(flatten)]
     backing: Backing,
-    /// The gateways that hold money but cannot pay out, because they are suspended, revoked or no
-    /// longer have the role.
+    /// The payment gateways that hold reserve money but cannot pay it out, because they are
+    /// suspended, are revoked or no longer have the gateway role.
     unreachable: Vec<Gateway>,
 }
 

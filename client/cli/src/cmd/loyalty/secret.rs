@@ -93,15 +93,16 @@ async fn card_of_sale(
     Ok(id)
 }
 
-/// A member number, with its card's id under the old and the new secret.
+/// A customer's member number, with the ids that the old and the new member secret derive from it.
+/// The customer's balance ("card") must move from the old id to the new one.
 struct CardMove<'a> {
     number: &'a str,
     from: MemberId,
     to: MemberId,
 }
 
-/// Sends one batch of card moves. If the ledger rejects the batch because of one card, the error
-/// names that member number.
+/// Moves a batch of customer balances ("cards") to their ids under the new member secret. If the
+/// ledger rejects the batch because of one card, the error names that customer's member number.
 async fn move_cards(
     chain: &ChainClient,
     key: &KeyFile,
@@ -194,7 +195,8 @@ pub(super) async fn rotate_member_secret(
             (None, None) => continue,
         };
 
-        // Moving one card to two numbers would merge the cards of both customers.
+        // Reject a list in which two member numbers lead to the same old card. Moving that card to
+        // both would merge the two customers' balances.
         if let Some(other) = owners
             .insert(wmall_ledger::encode(&from), number)
             .filter(|other| *other != number)
@@ -217,7 +219,8 @@ pub(super) async fn rotate_member_secret(
         new_secret.save(&args.out).map_err(|error| failed(&error))?;
     }
 
-    // With no cards to move, one empty batch still replaces the secret.
+    // Send one batch even if there are no customer cards to move, because sending a batch is what
+    // replaces the secret.
     for batch in moves
         .chunks(MAX_ENTRIES)
         .chain(moves.is_empty().then_some(&[][..]))
@@ -260,9 +263,10 @@ pub(super) async fn rotate_member_secret(
     Ok(())
 }
 
-/// Describes what remains on the merchant's customer cards that are not in `moved`: points, debts
-/// and wallet links. Subtracts the cards in `moved` from the merchant's totals, and returns `None`
-/// if nothing remains.
+/// Describes the points, debts and wallet links of the customers whose cards are not in `moved`,
+/// the cards moved to the new secret. Returns `None` if there are none.
+///
+/// They are computed by subtracting the moved cards from the merchant's totals.
 async fn describe_unlisted_cards(
     chain: &ChainClient,
     merchant: &AccountId,

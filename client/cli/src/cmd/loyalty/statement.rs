@@ -9,17 +9,19 @@ use wmall_till::{inert, spreadsheet};
 use super::merchant::format_point;
 use crate::cmd::chain::prelude::*;
 
-/// The sum of a period's movements of one kind.
+/// One line of a merchant's settlement statement: the number and total amount of one kind of credit
+/// or debit during the period.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ShownSettlementLine")]
 struct ShownSettlementLine {
     kind: LineKind,
     count: u64,
-    /// Negative for a debit.
+    /// The line's total in POINT, as a decimal string. Negative for a debit.
     amount: String,
 }
 
-/// A merchant's statement. Amounts are decimal strings in POINT.
+/// A merchant's settlement statement for one period. Amounts are decimal strings in the currency
+/// POINT.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ShownSettlement")]
 pub(crate) struct ShownSettlement {
@@ -35,7 +37,7 @@ pub(crate) struct ShownSettlement {
     closing: String,
     /// Points bought, less points sold and the fee.
     net: String,
-    /// Null while the statement is open.
+    /// The hash of the closed statement. Null while its period is still open.
     hash: Option<Hex>,
     /// When an unpaid statement will be paid. A closed statement can be disputed until then.
     pay_at_ms: Option<u64>,
@@ -44,7 +46,8 @@ pub(crate) struct ShownSettlement {
     dispute: Option<String>,
     ruling: Option<String>,
     refund: Option<String>,
-    /// The movements of the merchant's points. Absent in lists, and before protocol 4.
+    /// The points that the merchant owes its customers, and how they changed during the period.
+    /// Absent in lists of statements, and before protocol 4.
     #[serde(skip_serializing_if = "Option::is_none")]
     liability: Option<Liability>,
 }
@@ -128,7 +131,8 @@ impl ShownSettlement {
         ]
     }
 
-    /// Returns the item, count and amount of each row of figures.
+    /// Returns the statement's table rows, each as a label, a count and an amount. They are the
+    /// opening balance, the statement's lines, the totals, and the points owed to customers.
     fn amount_rows(&self) -> impl Iterator<Item = Vec<String>> {
         let total = |item: &str, amount: &String| vec![item.into(), String::new(), amount.clone()];
         let lines = self.lines.iter().map(|line| {

@@ -144,13 +144,13 @@ pub(crate) struct ImportArgs {
 pub(crate) struct Imported {
     #[serde(flatten)]
     totals: Totals,
-    /// Rows that this run recorded. Null for a dry run.
+    /// The rows that this import recorded on the ledger. Null for a dry run.
     recorded: Option<u64>,
-    /// Rows that had been recorded before.
+    /// The rows that were already recorded on the ledger before this import.
     already_recorded: Option<u64>,
     /// Rows whose status is void or unpaid.
     not_paid: u64,
-    /// The columns that are not read.
+    /// The file's columns that the import ignores.
     ignored_columns: Vec<String>,
     #[serde(flatten)]
     findings: Findings,

@@ -124,7 +124,8 @@ pub(super) async fn place_order(
     let body = order.action().body();
 
     if let Some(sealed) = sealed {
-        // Check the order first, so that a rejected order leaves no address in the store.
+        // Check the order before uploading its encrypted delivery address, so that a rejected order
+        // leaves no address in the store.
         simulate_and_plan(chain, body.clone(), &args.execute).await?;
         match &args.mailbox.url {
             Some(service) => {

@@ -64,7 +64,7 @@ pub(crate) struct SearchArgs {
 pub(crate) struct ImportedCatalogue {
     #[serde(flatten)]
     totals: CatalogueTotals,
-    /// Null for a dry run.
+    /// How the import changed the shop's products. Null for a dry run.
     products: Option<Updated>,
     #[serde(flatten)]
     findings: Findings,

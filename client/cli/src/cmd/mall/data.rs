@@ -1,4 +1,4 @@
-//! `wmall data`: exports, and a shop's insights.
+//! `wmall data`: exports the ledger's data as tables, and analyses a shop's sales and customers.
 
 use wmall_client::ChainError;
 use wmall_data::{

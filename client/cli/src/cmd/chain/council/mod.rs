@@ -160,8 +160,9 @@ pub(crate) async fn run(
 
             keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
             keys.extend(joining.iter().map(|ready| ready.key));
-            // Validate the new validator set locally. While another membership change is pending,
-            // the simulation in `draft` fails for that reason first, and never checks the set.
+            // Validate the new validator set here, because simulating the decision may not. While
+            // another membership change is pending, the simulation fails for that reason before it
+            // checks the set.
             ValidatorSet::new(Epoch(0), keys.clone()).map_err(|why| {
                 invalid_draft(format!("this set of validators is invalid: {why}"))
             })?;
@@ -364,7 +365,8 @@ pub(crate) async fn write_ready_statement(
     ))
 }
 
-/// Returns the lane after the one that this client used last, or a random one if that is not known.
+/// Returns the nonce lane for a new council draft: the lane after the one that this client used
+/// last, or a random lane if that is not known.
 fn next_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
     let file = context.per_chain_file_path(chain, "council-lane")?;
     let last = std::fs::read_to_string(&file)

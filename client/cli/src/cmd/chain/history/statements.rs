@@ -15,8 +15,8 @@ pub(crate) struct Statement {
     changes: Vec<BalanceChange>,
     /// The balance before the first change, in units, as a decimal string.
     opening_text: String,
-    /// The account's current positions in this asset, as one validator reports them: amounts held
-    /// or owed in the modules.
+    /// The amounts of this asset that the account currently holds or owes in modules, apart from
+    /// its balance, such as open orders and stakes. One validator reports them, without a proof.
     positions: Vec<wmall_chain_runtime::OpenPosition>,
     /// Whether the account may have more positions than are listed.
     has_more_positions: bool,
@@ -92,7 +92,7 @@ pub(crate) async fn statement(
     };
 
     let mut open = match chain.positions(&account).await {
-        // A validator of an older release reports no positions.
+        // A validator of an older release does not have the query for open positions, so show none.
         Err(wmall_client::ChainError::NotFound(_)) => Default::default(),
         // Only warn: the proven part of the statement does not depend on the positions.
         Err(why) => {

@@ -1,4 +1,4 @@
-//! `wmall pg`.
+//! `wmall pg`: shows placement groups, their replica sets and the redundancy of their chunks.
 
 use clap::Subcommand;
 use schemars::JsonSchema;

@@ -65,7 +65,8 @@ impl Attestor<'_> {
             return Ok(());
         };
 
-        // Report each node under its first disk that has a payout account, if there is such a disk.
+        // The report identifies each data node by the key of one of its disks. Use the first disk
+        // that has registered a payout account, if there is one.
         let mut nodes = Vec::new();
         for (mut figures, disks) in all {
             let mut is_registered = false;
