@@ -241,8 +241,8 @@ pub(super) async fn deploy_vault(context: &Context, args: VaultArgs) -> Outcome 
     };
     let (mined, quote) = VaultContract::deploy(&wallet, key.account(), &terms).await?;
 
-    // The ledger's record is permanent, so wait until no EVM reorganisation can undo the
-    // deployment.
+    // The vault's registration on the ledger is permanent, so first wait until no reorganisation of
+    // the EVM chain can undo its deployment.
     context.print_notice("deployed the vault; waiting up to an hour until its block is final");
     let address = wallet.node.finally_created(mined).await?;
     chain
