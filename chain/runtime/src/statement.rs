@@ -136,7 +136,9 @@ impl Statement {
             match transaction.filter(|_| receipt.ledger_events().next().is_none()) {
                 Some(transaction) => {
                     self.add(time, &transaction, (receipt.code, receipt.fee))?;
-                    // A transfer that was scheduled under protocol 1 has a receipt if it ran after the upgrade.
+                    // A transfer scheduled under protocol 1 gets its own receipt if it runs after
+                    // the upgrade. Remove it from the waiting transfers, so that it is not credited
+                    // twice.
                     if with_receipt.contains(&receipt.id) {
                         self.waiting.retain(|_, (by, _)| *by != receipt.id);
                     }

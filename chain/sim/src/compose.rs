@@ -18,8 +18,8 @@ use crate::rng::Rng;
 const MAX_RECORDED_ITEMS: usize = 48;
 /// Request numbers from this value up are made up by adversaries.
 const FIRST_FORGED_REQUEST: u64 = 1 << 48;
-/// Limit on made-up batches, to be divided by the number of validators, because each batch causes all-to-all
-/// traffic.
+/// An adversary forges at most this many batches divided by the number of validators. Larger sets
+/// get fewer, because each batch makes every validator send messages to all others.
 const MAX_FORGED_BATCHES: usize = 200;
 
 /// Parts of received messages that an adversary can reuse.
@@ -216,8 +216,8 @@ impl Composer {
             4 => self.new_view(&by, rng),
             5 => self.forge_pqc_response(&by, rng),
             6 => self.recovery_response(rng),
-            // Send a batch to this peer only, so that the peers together hold more of the
-            // adversary's batches than one quota allows.
+            // Forge a new batch for this peer alone. Each peer then holds different batches, so
+            // that together they hold more than a single replica accepts from one validator.
             7 if self.forged_batches < MAX_FORGED_BATCHES / at.set.size() => {
                 self.forged_batches += 1;
                 let payload = encode(&[Request::Plain(FIRST_FORGED_REQUEST | rng.any() >> 20)]);

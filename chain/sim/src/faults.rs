@@ -95,8 +95,8 @@ impl World {
         }
         self.trace(|| format!("{index} crashes"));
 
-        // Nodes that lost their disks and adversaries together must not exceed F. More would need an
-        // operator.
+        // Wipe the disk only if the wiped nodes and the adversaries together stay within F, the
+        // number of faults that consensus tolerates. Beyond that, recovery would need an operator.
         let set = &self.genesis.0;
         let seats = 0..self.report.size;
         let faulty =

@@ -157,7 +157,8 @@ impl World {
             }
             Output::Evidence(evidence) => {
                 self.report[Count::Evidence] += 1;
-                // Use the epoch of the vote, since a new epoch may have started by now.
+                // Look up the accused validator in the set of the epoch in which it voted, because
+                // a new epoch may have started since.
                 let set = self.nodes[index].sets.get(evidence.first.vote.epoch);
                 let accused_key = set.and_then(|set| set.key(evidence.seat).copied());
                 let guilty = accused_key

@@ -110,7 +110,7 @@ impl Spec {
         })
     }
 
-    // Recording the contents of messages.
+    // The `learn_*` methods below add the contents of a message to a validator's history.
 
     fn learn_vote(&mut self, node: usize, vote: &SignedVote) {
         *self.history_mut(node).votes.entry(vote.vote).or_default() |= 1 << vote.seat.0.min(63);
@@ -268,7 +268,7 @@ impl Spec {
         }
     }
 
-    // Events reported by the world.
+    // The simulator calls the methods below to report what each node does.
 
     /// Records a verified message that a correct validator received.
     pub fn on_received(&mut self, node: usize, message: &Message) {

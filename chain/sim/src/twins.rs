@@ -65,7 +65,8 @@ impl World {
         }
     }
 
-    /// Moves some nodes from one twin's side to the other's.
+    /// Changes which twin some nodes are connected to. Twins are two replicas that share one
+    /// validator key.
     pub(super) fn reassign_twin_peers(&mut self, rng: &mut Rng) {
         let fixed: Vec<usize> = self
             .twins

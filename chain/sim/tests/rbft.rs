@@ -159,7 +159,8 @@ fn no_seed_violates_an_invariant() {
         all[Count::Events]
     );
 
-    // Checked over all sizes, because in a large set some node always has the state.
+    // Require enough state transfers that found no source. Count them over all validator set sizes
+    // together, because in a large set some node always has the requested state.
     let missed = all[Count::NoSource];
     assert!(missed >= 100, "only {missed} times nobody had a state");
     let sealed = all[Count::Sealed];

@@ -42,7 +42,8 @@ const SAMPLE_CHUNKS: usize = 2;
 const MAX_NAME_ATTEMPTS: usize = 3;
 /// Size of the prefix of a segment that is read to get its header.
 const HEADER_READ_BYTES: u64 = 8 << 10;
-/// Size of the suffix of a segment that is read first to get its table.
+/// How many bytes at the end of a segment are read in the first attempt to get its table of block
+/// offsets.
 const TABLE_READ_BYTES: u64 = 64 << 10;
 /// Size of the largest segment table that is read.
 const MAX_TABLE_BYTES: u64 = 16 << 20;
@@ -50,7 +51,8 @@ const MAX_TABLE_BYTES: u64 = 16 << 20;
 /// some blocks, so the download spans all blocks between two such offsets.
 const MAX_BLOCK_RUN_BYTES: u64 = 256 << 20;
 
-/// The properties of the store on which pruning depends.
+/// How the store currently protects archived segments against loss. A validator checks this before
+/// it prunes its own copies of the blocks.
 pub(crate) struct StoreProtection {
     /// The bucket of sealed segments.
     pub(crate) bucket: BucketName,

@@ -185,7 +185,8 @@ impl ArchiveComparison<'_> {
         Sequence(self.context.ledger.heights().stable)
     }
 
-    /// Checks the certificates that the local chain has reached by now against its blocks.
+    /// Compares local blocks with the archive's certificates that were ahead of this validator when
+    /// it read them, and whose heights it has since reached.
     fn check_reached_certificates(&mut self) -> Result<(), ArchiveError> {
         let stable = self.stable();
         self.newer

@@ -59,8 +59,8 @@ impl SegmentDraft {
 
         let mut start = SegmentStart::genesis(chain, time);
         if let Some(known) = known {
-            // The data directory may have been assembled from two different directories, so verify
-            // the position.
+            // Trust the stored start position only if its parent hash matches the block log. The
+            // two may have been copied from different data directories.
             if blocks
                 .is_hash_of(Sequence(known.first.0.saturating_sub(1)), &known.parent)
                 .unwrap_or(false)

@@ -22,7 +22,7 @@ pub struct Variant {
     /// The price of one unit, in units of POINT. Null leaves the price of a listed variant unchanged.
     #[serde(with = "MaybeDecimal")]
     pub price: Option<u64>,
-    /// The most units that one buyer can order and keep.
+    /// The maximum quantity that one buyer may order in total. Returned items do not count.
     pub limit: Option<u32>,
     /// The units on hand, including reserved ones. Null leaves the stock unchanged.
     pub stock: Option<u32>,
@@ -54,13 +54,13 @@ pub enum StockChange {
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "StockMovement")]
 pub enum Movement {
-    /// The units have arrived.
+    /// New items have arrived, and are added to the stock.
     Receipt,
-    /// The units are on hand, including reserved ones.
+    /// A stock count found this many items, including those reserved for orders.
     Count,
-    /// Available units are lost.
+    /// Items are written off, and leave the available stock.
     WriteOff,
-    /// Available units go to this location.
+    /// Available items are moved to the named location.
     MoveTo(String),
 }
 
@@ -143,7 +143,7 @@ pub struct Purchase {
     /// The points to sell first. The buyer keeps any proceeds that the order does not need, in
     /// POINT.
     pub convert: Vec<Conversion>,
-    /// The digest of the sealed address.
+    /// The hash of the buyer's encrypted delivery address.
     pub address: Option<FileHash>,
     /// The account that earns the shop's commission.
     pub referrer: Option<AccountId>,
@@ -188,7 +188,8 @@ pub enum Step {
     Rate { sku: String, stars: u8 },
     /// The shop refunds everything that the buyer has kept, in any open state. `restock` applies to shipped goods.
     RefundAll { restock: bool },
-    /// The buyer keeps the goods of a return that is announced, and not yet disputed.
+    /// The buyer calls off a return that it has announced, and keeps the goods. This is not
+    /// possible once the return is disputed.
     WithdrawReturn,
 }
 
@@ -244,7 +245,7 @@ pub enum Act {
     },
     /// Reserves the stock, and moves the payment into escrow.
     Place(Box<Purchase>),
-    /// Takes a step for an order.
+    /// Moves an order through its life cycle, for example by accepting, shipping or returning it.
     Update { order: u64, step: Step },
     /// Bids `units` of WMALL to advertise the product with this code in the next period, or raises
     /// an existing bid to `units`.
@@ -269,7 +270,7 @@ pub enum Act {
     },
     /// Replaces a shop's policy.
     SetPolicy { merchant: AccountId, policy: Policy },
-    /// Starts, replaces or ends the sales of up to 256 variants.
+    /// Starts, replaces or ends temporary sale prices for up to 256 variants.
     SetSales {
         merchant: AccountId,
         markdowns: Vec<Markdown>,
@@ -300,7 +301,8 @@ pub enum Act {
     },
     /// A data provider sets its prices.
     OfferReports(ReportPrices),
-    /// A merchant lets the orders that close from now on count in one provider's reports, or in none.
+    /// A merchant chooses the data provider whose reports may include its sales, or opts out with
+    /// null. The choice applies to orders that close from now on.
     ShareSales { provider: Option<AccountId> },
     /// Buys a level of the provider's report that ends at this time, for at most `limit`.
     BuyProviderReport {
@@ -362,7 +364,8 @@ pub(crate) enum Due {
     Auction(u128),
     /// Removes a finished order from the state.
     Prune(u64),
-    /// Records the customers of the orders from before protocol 4, and schedules their pruning, from this number on.
+    /// Migrates orders placed before protocol 4, starting at this order number: records their
+    /// buyers as customers, and schedules the pruning of finished orders.
     Migrate(u64),
     /// Deletes a part of the search index of protocol 3.
     DropIndex,

@@ -18,7 +18,7 @@ use crate::wmall::{BIDS_ACCOUNT, listed_wmall, treasury, wmall_amount_part};
 /// The advertising auctions that take bids or whose advertisements are showing, keyed by a hash of
 /// their target and their start time.
 pub(super) const AD_AUCTIONS: Table<Position, Auction> = Table::new(MALL_MODULE, "auctions");
-/// The positions of the auctions in which each merchant has a bid.
+/// An index of each merchant's bids. The values are the keys of their auctions in `AD_AUCTIONS`.
 const AUCTIONS_BY_BIDDER: Table<Position, u128> = Table::new(MALL_MODULE, "bidding");
 
 /// A merchant's bid. Amounts are in units of WMALL.
@@ -34,7 +34,8 @@ pub struct Bid {
     /// The bid.
     #[serde(with = "Decimal")]
     pub units: u64,
-    /// What the place costs. It is 0 until the auction is decided.
+    /// The price that the bidder pays for the advertising slot. It is 0 until the auction is
+    /// decided.
     #[serde(with = "Decimal")]
     pub price: u64,
 }
@@ -91,7 +92,8 @@ pub(super) fn normalise_target(target: &Target, protocol: u16) -> Option<Target>
         .map(Target::Keyword)
 }
 
-/// Returns an auction's position in `AD_AUCTIONS`. `target` must be [`normalise_target`].
+/// Returns an auction's key in `AD_AUCTIONS`. `target` must already be normalised with
+/// [`normalise_target`].
 fn auction_key(target: &Target, from_ms: u64) -> u128 {
     let term = if let Target::Keyword(word) = target {
         word_term(word)
@@ -267,7 +269,8 @@ pub(super) fn decide_or_end_auction(context: &mut Context<'_, '_>, at: u128) -> 
     Ok(())
 }
 
-/// Returns the running and the open auction of a target, which must be [`normalise_target`].
+/// Returns a target's auctions: the one whose advertisements are showing, and the one that is
+/// taking bids. `target` must already be normalised with [`normalise_target`].
 pub(super) fn auctions_of_target(
     state: Reader<'_>,
     target: &Target,
@@ -280,7 +283,8 @@ pub(super) fn auctions_of_target(
     )
 }
 
-/// Returns the winning bids of a target's running auction. `target` must be [`normalise_target`].
+/// Returns the winning bids whose advertisements are now showing for `target`, which must already
+/// be normalised with [`normalise_target`].
 pub(super) fn winners(state: Reader<'_>, target: &Target) -> Result<Vec<Bid>, StateError> {
     let running = auctions_of_target(state, target)?
         .into_iter()

@@ -413,7 +413,8 @@ impl Action for Act {
     }
 
     fn visibility(&self) -> Option<Visibility> {
-        // A step that closes an order also pays its referrer, who must not learn the buyer.
+        // Only auditors may see these actions. One that closes an order also pays the referrer, who
+        // must not learn who the buyer is.
         matches!(self, Self::Update { .. } | Self::Refund { .. }).then_some(Visibility {
             audience: Audience::Auditors,
             is_batch: true,

@@ -162,7 +162,8 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
         self.enter_state(state, Some(deadline_after(self.context, length)), note);
     }
 
-    /// Gives the current state a new deadline, after its timer has run.
+    /// Schedules a new deadline for the order's current state. Call this only after the previous
+    /// timeout has fired, because it does not cancel that timeout.
     pub(super) fn extend_deadline(&mut self, length: &ModuleParameter) {
         let at_ms = deadline_after(self.context, length);
         let timer = self
@@ -279,7 +280,8 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
         self.refund_returning(self.pending_refund())
     }
 
-    /// Pays `units` for the goods that are `returning`, and counts them as returned.
+    /// Refunds `units` of POINT to the buyer, and moves each line's `returning` quantity to
+    /// `returned`.
     pub(super) fn refund_returning(&mut self, units: u64) -> Outcome {
         self.restore_buyer_limits(|line| line.returning);
         self.refund(units)?;
@@ -291,8 +293,8 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
         Ok(())
     }
 
-    /// Awards the points for `paid` units of POINT, and returns their units. A merchant that may not create points
-    /// now awards none.
+    /// Awards the buyer loyalty points for spending `paid` units of POINT, and returns the amount
+    /// awarded. Awards nothing if the merchant is currently not allowed to issue points.
     fn award_points(&mut self, paid: u64) -> Outcome<u64> {
         let Self {
             context,

@@ -15,7 +15,7 @@ const LOCAL_STOCK: Table<(AccountId, String), Stock> = Table::new(MALL_MODULE, "
 /// The named locations that have ever had a shop's stock. That stock stays visible after a location is removed.
 const USED_LOCATIONS: Table<AccountId, Vec<String>> = Table::new(MALL_MODULE, "used-locations");
 const MAX_USED_LOCATIONS: usize = 64;
-/// Each shop's records, newest first.
+/// Each shop's log of stock changes, newest first.
 const STOCK_RECORDS: Table<Position, StockRecord> = Table::new(MALL_MODULE, "stock-records");
 const LAST_RECORD: Table<u32, u64> = Table::new(MALL_MODULE, "last-stock-record");
 /// Number of a shop's records that stay in the state.
@@ -94,7 +94,7 @@ impl StockBin<'_> {
     }
 }
 
-/// One variant in a record.
+/// The change to one variant's stock within a stock record.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct RecordedUnits {
@@ -106,7 +106,7 @@ pub struct RecordedUnits {
     pub before: u64,
 }
 
-/// A receipt, a count, a write-off or a move.
+/// An entry in a shop's log of stock changes: goods were received, counted, written off or moved.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct StockRecord {
@@ -126,7 +126,8 @@ pub struct StockRecord {
     pub lines: Vec<RecordedUnits>,
 }
 
-/// Checks that a location can take stock, and remembers it.
+/// Checks that the shop's policy has this stock location, and adds it to the locations that the
+/// shop has used.
 fn register_location(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -268,7 +269,7 @@ pub struct LocalStock {
     pub sku: String,
     /// Empty for the main stock.
     pub location: String,
-    /// Its units.
+    /// The variant's stock counts at this location.
     pub stock: Stock,
 }
 

@@ -172,7 +172,8 @@ pub struct Order {
     pub merchant: AccountId,
     /// The current state.
     pub state: OrderState,
-    /// When the state's default outcome applies. Null once the order is finished.
+    /// The deadline of the current state. If nobody acts by then, the state's default outcome is
+    /// applied. Null once the order is finished.
     pub deadline_ms: Option<u64>,
     /// What the buyer paid.
     #[serde(with = "Decimal")]
@@ -195,7 +196,7 @@ pub struct Order {
     pub payout: Option<Payout>,
     /// Its states, oldest first.
     pub history: Vec<Change>,
-    /// The position of the scheduled action for the deadline.
+    /// The key of the scheduled action that fires at the deadline, by which it can be cancelled.
     #[serde(skip)]
     pub(super) timer: u128,
 }
@@ -279,7 +280,7 @@ pub struct Line {
     pub price: u64,
     /// The units ordered.
     pub quantity: u32,
-    /// The units of the return that waits for its refund.
+    /// The quantity that the buyer is sending back, and that has not been refunded yet.
     pub returning: u32,
     /// The units that were returned and refunded.
     pub returned: u32,

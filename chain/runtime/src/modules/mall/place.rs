@@ -156,7 +156,8 @@ fn referrer_of(
         .then(|| context.get(&REFERRERS, &context.sender))
         .flatten()
     {
-        // An invitation from before protocol 5 can name an account that takes no payments.
+        // Check that the referrer can be paid. Before protocol 5, a buyer could accept an
+        // invitation from an account that cannot receive payments.
         Some(bound) => {
             (bound != purchase.merchant && context.check_account(&bound).is_ok()).then_some(bound)
         }

@@ -61,9 +61,11 @@ pub struct DeliveryMethod {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "BuyerVerification")]
 pub struct Verification {
-    /// The purpose that names the issuer and the required attributes.
+    /// The id of a `Purpose` in the credentials module, which specifies the accepted issuer and the
+    /// attributes that a buyer must prove.
     pub purpose: PurposeId,
-    /// If true, a buyer enrols any account under its pseudonym. Otherwise the certified account itself buys.
+    /// If true, a buyer can order from any account that it has enrolled under its pseudonym. If
+    /// false, it must order from the account that the issuer certified.
     pub is_anonymous: bool,
 }
 

@@ -27,7 +27,7 @@ use crate::wmall::pay_income;
 const PROVIDERS: Table<Position, DataProvider> = Table::new(MALL_MODULE, "providers");
 /// The provider of each shop that has opted in.
 pub(super) const PROVIDER_BY_SHOP: Table<AccountId, AccountId> = Table::new(MALL_MODULE, "sharing");
-/// Each provider's reporting periods, at the positions that [`edition_key`] returns.
+/// Each data provider's reporting periods with their total sales, keyed by [`edition_key`].
 const EDITIONS: Table<Position, ReportEdition> = Table::new(MALL_MODULE, "editions");
 /// The sales of each product, by edition and product id.
 const PRODUCT_TURNOVER: Table<Position, Turnover> = Table::new(MALL_MODULE, "tallies");
@@ -57,8 +57,8 @@ struct Turnover {
     category: u64,
     units: u64,
     sales: u64,
-    /// Hashes of up to 20 buyers, which is enough to tell whether any sum of turnovers has 20
-    /// distinct buyers.
+    /// Hashes of the buyers, for checking that a reported figure covers at least 20 distinct
+    /// buyers. Storing at most 20 is enough for that check, even when totals are merged.
     buyers: BTreeSet<u32>,
 }
 
@@ -104,11 +104,12 @@ pub struct ProviderReport {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ReportRow {
-    /// Null for all other categories together.
+    /// The category's name. Null in the row that combines all categories without a row of their
+    /// own.
     pub category: Option<String>,
-    /// Null for all other products together.
+    /// The product. Null in a row that combines the products without a row of their own.
     pub product: Option<String>,
-    /// The units that buyers kept.
+    /// The number of items sold, not counting returns.
     pub units: u64,
     /// Their price after coupons, in units of POINT.
     #[serde(with = "Decimal")]
@@ -287,7 +288,8 @@ pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
     }
 }
 
-/// Buys a level of a report. What the member has paid for the same report counts towards the price.
+/// Buys a provider's report at one level of detail. If the member has already bought a coarser
+/// level of the same report, it pays only the difference.
 pub(super) fn buy_report(
     context: &mut Context<'_, '_>,
     buyer: &Member,
@@ -440,8 +442,9 @@ pub(super) fn report_rows(
             .map(|(key, tally)| ((tally.category, key.0 as u32), tally)),
     );
 
-    // A cell with too few buyers is merged into the rest of its category, then into the rest of the
-    // market, and is dropped if it is still too small.
+    // To protect buyers, merge each product with too few buyers into an "other products" total for
+    // its category. If that total has too few buyers, merge it into an "other categories" total.
+    // Drop that one if it still has too few.
     cells = regroup(cells, |key, cell| {
         if cell.has_enough_buyers() {
             key

@@ -102,8 +102,10 @@ pub enum Query {
         only_open: bool,
         before: Option<u64>,
     },
-    /// Up to 256 orders of a shop that closed from `from_ms` until before `until_ms`, in order of closing. Of those
-    /// that closed at `from_ms`, only numbers from `from_order` on count. The last response is empty.
+    /// Up to 256 orders of a shop that closed in `from_ms..until_ms`, sorted by closing time.
+    ///
+    /// For paging, orders that closed exactly at `from_ms` are skipped if their number is below
+    /// `from_order`. An empty response marks the end.
     Sales {
         merchant: AccountId,
         from_ms: u64,
@@ -433,7 +435,8 @@ impl ModuleQuery for Query {
                     &ORDERS_BY_BUYER,
                     order_ids_below(before).map(|id| purchase_position(&buyer, id)),
                 )?;
-                // The index has only a prefix of the buyer's id.
+                // The index key holds only a prefix of the buyer's id, so drop the orders of other
+                // buyers with the same prefix.
                 all.retain(|order| order.buyer == buyer);
                 Response::Orders(all)
             }
@@ -549,8 +552,8 @@ impl ModuleQuery for Query {
     }
 }
 
-/// Returns the highest and the lowest order number of a listing that runs from the newest order
-/// before `before` to the oldest.
+/// Returns the inclusive bounds `[highest, lowest]` of the order numbers below `before`, or of all
+/// order numbers if `before` is `None`.
 fn order_ids_below(before: Option<u64>) -> [u64; 2] {
     let highest = before.map_or(MAX_INDEX_KEY_FIELD, |before| before.saturating_sub(1));
     [highest, 0]

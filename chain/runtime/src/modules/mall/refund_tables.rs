@@ -4,8 +4,8 @@ use crate::modules::prelude::*;
 
 /// What each shop has refunded after an order closed, by the order's number.
 pub const LATE_REFUNDS: Table<Position, LateRefunds> = Table::new(MALL_MODULE, "late-refunds");
-/// The minimum price of the goods for which each order keeps its discount. Present only if the
-/// shop's rules had `return_voids_coupon`.
+/// The minimum spend of the coupon that each order used. The order loses its discount if returns
+/// take it below this amount. Stored only if the shop had enabled `return_voids_coupon`.
 pub const COUPON_MINIMUMS: Table<Position, u64> = Table::new(MALL_MODULE, "coupon-minimums");
 
 /// The refunds of a closed order. The order, its lines and its payout stay as they were at its closing.

@@ -20,7 +20,8 @@ fn total_price(lines: &[Line], units: fn(&Line) -> u32) -> u64 {
 }
 
 impl Charges {
-    /// Returns the price of the units that are `returning`, if `refunded` has been paid back so far.
+    /// Returns the refund for the goods that the buyer is now returning, given that `refunded`
+    /// units of POINT have already been paid back for this order.
     fn price_after_refunds(&self, lines: &[Line], refunded: u64) -> u64 {
         if refunded == self.refund_for(total_price(lines, |line| line.returned)) {
             return self.pending_refund(lines);
@@ -39,8 +40,11 @@ impl Charges {
         }
     }
 
-    /// Like [`Self::pending_refund`], for an order of which `refunded` has been paid back in any way.
-    /// `minimum` is the order's entry in [`COUPON_MINIMUMS`].
+    /// Like [`Self::pending_refund`], but allows for `refunded`, the POINT that earlier returns and
+    /// partial refunds have already paid back.
+    ///
+    /// `minimum` is the coupon's minimum spend, from [`COUPON_MINIMUMS`]. If the goods that the
+    /// buyer keeps cost less than that, the buyer loses the discount.
     pub fn refund_of_return(&self, lines: &[Line], refunded: u64, minimum: Option<u64>) -> u64 {
         let price = self.price_after_refunds(lines, refunded);
         let returned = total_price(lines, |line| line.returned.saturating_add(line.returning));
@@ -102,7 +106,8 @@ impl OrderEditor<'_, '_, '_> {
         )
     }
 
-    /// Takes the refunded units out of the reservation, or back into stock.
+    /// Updates the stock for refunded goods. With `restock`, they become available again. Otherwise
+    /// unshipped goods are written off, and shipped goods stay sold.
     fn release_stock(&mut self, restock: bool) -> Outcome {
         let returning = |line: &Line| line.returning;
         match (self.order.awaits_shipping(), restock) {

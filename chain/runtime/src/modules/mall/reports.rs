@@ -21,7 +21,8 @@ use crate::wmall::pay_income;
 const CATEGORY_TOTALS: Table<Position, CategoryTotals> = Table::new(MALL_MODULE, "totals");
 /// The categories with at least [`MIN_GROUP`] buyers, at their positions in [`CATEGORY_TOTALS`].
 const REPORTABLE_CATEGORIES: Table<Position, ()> = Table::new(MALL_MODULE, "groups");
-/// The buyers that count in an entry of [`CATEGORY_TOTALS`].
+/// The buyers already counted in each entry of [`CATEGORY_TOTALS`], so that each buyer is counted
+/// only once.
 const COUNTED_BUYERS: Table<(u128, AccountId), ()> = Table::new(MALL_MODULE, "counted");
 /// The start and end of each period in which at least one category has enough buyers to be
 /// reported, newest first.
@@ -31,7 +32,7 @@ const PURCHASED_REPORTS: Table<(AccountId, u64), ()> = Table::new(MALL_MODULE, "
 
 /// Maximum number of reports in a list.
 const MAX_REPORTS: usize = 52;
-/// Maximum number of groups in a report.
+/// Maximum number of product categories in a market report.
 const MAX_GROUPS: usize = 4096;
 
 #[derive(Default, Encode, Decode)]
@@ -49,9 +50,9 @@ pub struct Group {
     pub category: String,
     /// Number of different buyers, at least 20.
     pub buyers: u32,
-    /// The units that they kept.
+    /// The number of items sold, not counting returns.
     pub units: u64,
-    /// The price of those units, in units of POINT.
+    /// The total price of the items sold, in units of POINT.
     #[serde(with = "Decimal")]
     pub sales: u64,
 }

@@ -75,7 +75,7 @@ pub struct Shop {
     pub merchant: AccountId,
     /// False once the merchant has closed the shop.
     pub is_open: bool,
-    /// The units of POINT at stake.
+    /// The shop's stake, in units of POINT: a security from which arbiters can take penalties.
     #[serde(with = "Decimal")]
     pub stake: u64,
     /// The terms for new orders.
@@ -129,7 +129,8 @@ pub struct Product {
     pub ratings: Ratings,
 }
 
-/// The units of a variant. `available`, `reserved` and `sold` always sum to `received`.
+/// The stock counts of a product variant. `available`, `reserved` and `sold` always sum to
+/// `received`.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]

@@ -126,7 +126,8 @@ impl OrderEditor<'_, '_, '_> {
         let is_refund = matches!(step, Step::Refund { .. } | Step::RefundAll { .. });
         let is_supported =
             context.is_active(Rule::RefundsWithoutReturn) || !is_refund || order.state == Returning;
-        // The new key of a frozen buyer can still cancel what a thief has ordered.
+        // Let a frozen buyer cancel with its replacement key, so that it can undo orders placed
+        // with the stolen key.
         let is_undo = is_paused
             && *step == Step::Cancel
             && order.state == Accepted

@@ -31,15 +31,17 @@ pub struct OfferedVariant {
     pub product: u32,
     /// What distinguishes the variant. May be empty.
     pub name: String,
-    /// The price of one unit, in units of POINT. The queries `variants` and `catalogue` ignore a sale.
+    /// The price of one item, in units of POINT. The queries `variants` and `catalogue` return the
+    /// list price even while a sale price applies.
     #[serde(with = "Decimal")]
     pub price: u64,
     /// The most units that one buyer can order and keep.
     pub limit: Option<u32>,
     /// The product's return period.
     pub return_days: u16,
-    /// The units that can be ordered with the best-stocked delivery method. In a catalogue, the
-    /// available units of the main stock.
+    /// How many items a buyer can order. Delivery methods can use different stock locations, and
+    /// this is the largest quantity among them. In a catalogue, it is the available quantity of the
+    /// main stock.
     pub available: u64,
     /// All counts of the main stock. Only the merchant's own catalogue has them.
     pub stock: Option<Stock>,
@@ -55,7 +57,8 @@ pub struct Offer {
     pub variants: Vec<OfferedVariant>,
     /// Whether it has a variant, and its shop takes orders.
     pub is_for_sale: bool,
-    /// In search results and banners, the units of WMALL that were bid for its place. Null for an unpaid place.
+    /// If the product is shown as an advertisement in search results or a banner, the WMALL that
+    /// was bid for the slot. Otherwise null.
     #[serde(with = "MaybeDecimal")]
     pub bid: Option<u64>,
 }
@@ -77,7 +80,7 @@ pub struct Search {
     pub category: Option<String>,
     /// The shop.
     pub merchant: Option<AccountId>,
-    /// The `next` of the previous response.
+    /// The paging cursor: the value of `next` in the previous response.
     pub from: Option<u64>,
     /// The current time, at which the shops must be able to take orders.
     pub at_ms: u64,
@@ -89,7 +92,8 @@ pub struct Search {
 pub struct Results {
     /// The products. Paid places come first, and only on the first page.
     pub offers: Vec<Offer>,
-    /// Where the search continues, or null at its end. A page can be short although more follows.
+    /// The cursor for the next page, or null after the last page. A page that is not full is not
+    /// necessarily the last.
     pub next: Option<u64>,
 }
 

@@ -20,7 +20,7 @@ const MIN_RATED_ORDER_AMOUNT: u64 = 10_000;
 /// Maximum number of orders per buyer and shop that raise credit ratings.
 const MAX_RATED_ORDERS_PER_CUSTOMER: u8 = 3;
 
-/// What a party has done in the mall.
+/// The track record of a buyer or a shop, from which its credit rating is computed.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
@@ -129,7 +129,7 @@ pub struct ShopCustomer {
     pub account: AccountId,
     /// Number of orders placed.
     pub orders: u64,
-    /// The units of POINT of its finished orders, less refunds.
+    /// The total that the customer paid for finished orders, less refunds, in units of POINT.
     #[serde(with = "Decimal")]
     pub spent: u64,
     /// The number of its newest order.

@@ -58,7 +58,8 @@ pub fn words(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns a keyword as auctions spell it from protocol 4 on: one word, or Chinese or Japanese characters without spaces.
+/// Normalises a keyword for the advertising auctions of protocol 4 and later. A keyword is one
+/// word, or a sequence of Chinese or Japanese characters without spaces.
 pub(super) fn normalise_keyword(text: &str) -> Option<String> {
     let narrow = |letter| match letter {
         '\u{ff01}'..='\u{ff5e}' => char::from(u32::from(letter).saturating_sub(0xfee0) as u8),

@@ -226,7 +226,7 @@ fn absent_winner_is_skipped_and_offender_unseated() {
     );
     chain.ok(MAKER, lock(0));
 
-    // Without a replacement, four seats remain.
+    // No candidate can replace the retiring validator, so the validator set is left with four.
     chain.ok(TEA, Gov::Retire.body());
     assert_eq!(chain.rotate(&all), [40, 42, 43, 44]);
     chain.pass(180 * DAY);

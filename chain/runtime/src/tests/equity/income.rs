@@ -65,7 +65,8 @@ fn allocations_release_monthly_across_leap_year() {
     };
 
     for month in 1..=37 {
-        // The listing is on a 31st, so each month ends on its last day.
+        // WMALL was listed on the 31st of a month, so each monthly release falls on the last day of
+        // a month.
         let year = 2027 + (month as i32 + 7) / 12;
         let number = (month as u8 + 7) % 12 + 1;
         let february = if year == 2028 { 29 } else { 28 };
@@ -149,7 +150,8 @@ fn dividends_are_time_weighted_and_within_income() {
         (960_000, 0)
     );
 
-    // Bob holds half of all WMALL for the second around the split, and then for an hour.
+    // Dividends depend on how long WMALL is held. Bob holds half of all WMALL twice: first for only
+    // the second in which the income is split, and then for an hour.
     let all = 5_000_000 * ONE_WMALL;
     chain.pass_until(chain.equity().listed_ms.unwrap() + DAY - 500);
     for (held_ms, earned) in [(1000, 2), (HOUR, 10_002)] {
@@ -268,7 +270,8 @@ fn trade_budget_is_shared_in_proportion_to_fees() {
         .body(),
     );
 
-    // The fees are 3,000 and 999 units, of which four fifths count.
+    // These purchases pay fees of 3,000 and 999 units. Four fifths of each fee count towards the
+    // rewards.
     for (merchant, units) in [(TEA, 6000), (NOODLE, 54_000)] {
         chain.ok(merchant, set_mode(merchant, FeeMode::Spread));
         chain.ok(ALICE, buy(merchant, units));

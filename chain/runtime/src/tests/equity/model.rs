@@ -13,7 +13,8 @@ const BUYBACK: u8 = 101;
 const TREASURY: u8 = 102;
 /// The model's number for all beneficiaries of vesting together.
 const VESTED: u8 = 103;
-/// Units of WMALL times a price, divided by this, are units of POINT.
+/// The divisor that converts a trade to units of POINT: the WMALL units times the price, divided by
+/// this.
 const SCALE: i128 = 10_000_000_000;
 const WHOLE: i128 = ONE_WMALL as i128;
 const DAILY_LIMIT: i128 = 4 * WHOLE;
@@ -183,7 +184,8 @@ impl Model {
             .map_or(0, |units| (units / WHOLE).isqrt())
     }
 
-    /// Returns the mean price of this hour and the 24 before it, if a whole WMALL has traded.
+    /// Returns the mean auction price over the current hour and the 24 hours before it, or `None`
+    /// if less than one WMALL has traded in that time.
     fn reference_price(&self) -> Option<i128> {
         let recent = || {
             self.trades
@@ -550,7 +552,8 @@ impl Model {
                 (body, self.trade_with_treasury(who, is_bid, units))
             }
             9 => {
-                // The chain rounds each step down and carries the rest forward, so it may differ by single units.
+                // The chain rounds dividends down each time they accrue, and carries the remainder
+                // forward. Its figure may therefore differ from the model's by a few units.
                 let units = Reader(&chain.state)
                     .accrued(&account(who), Time(self.now))
                     .unwrap();

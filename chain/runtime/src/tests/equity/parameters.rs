@@ -4,8 +4,8 @@ use wmall_ledger::{ModuleParameter, Runtime};
 
 use crate::tests::fixtures::association::*;
 
-/// Executes the measure `harm`, and asserts that elections continue and that the seats can still
-/// execute `repair`.
+/// Executes the harmful action `harm` through a proposal. Then asserts that elections continue, and
+/// that the validators can still pass a proposal that executes `repair`.
 fn assert_recovers(mut chain: Chain, harm: Body, repair: Body) {
     assert_eq!(chain.resolve(vec![harm], &SEATS[1..]), Stage::Executed);
 

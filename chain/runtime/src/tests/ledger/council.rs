@@ -171,8 +171,8 @@ fn council_sets_the_validators_of_the_next_epoch() {
         Err(Skipped::CannotPay { fee: 2 })
     );
 
-    // The council pays no fees, so it cannot be locked out. A readiness statement expires after `REMEMBERED`
-    // epochs.
+    // The council pays no fees, so no fee setting can lock it out. A joining validator's signed
+    // statement that it is ready expires after `REMEMBERED` epochs.
     for (epoch, expected) in [(REMEMBERED + 1, Code::NotReady as u16), (REMEMBERED, 0)] {
         let mut later = Chain {
             epoch: Epoch(epoch),

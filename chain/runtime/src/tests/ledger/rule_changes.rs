@@ -53,8 +53,8 @@ fn election_keeps_the_rules_of_its_start() {
     );
 }
 
-/// An action from a later protocol gets no exemption from the ledger, because the previous release
-/// cannot decode it.
+/// An action that a later protocol introduces must count as unknown under an earlier protocol. The
+/// previous release cannot decode it, so the ledger must not give it any special treatment.
 #[test]
 fn later_action_is_unknown_under_an_earlier_protocol() {
     use wmall_ledger::Runtime;

@@ -496,7 +496,8 @@ impl World {
             let successes =
                 |(kind, _): &(&str, ActionBuilder)| self.successes.get(kind).copied().unwrap_or(0);
             let (kind, build) = match drawn.into_iter().min_by_key(successes).unwrap() {
-                // Many kinds use up an order, a hold, a withdrawal, a transfer or a note.
+                // Many actions need an existing order, hold, withdrawal, transfer or note, and use
+                // it up. So one time in three, pick an action that prepares one.
                 _ if self.random_below(3) == 0 => {
                     let preparation = self
                         .pick(&[
@@ -520,7 +521,8 @@ impl World {
             let action = build(self, who)
                 .filter(|deed| crate::check(&deed.body, self.chain.version()).is_ok());
 
-            // Protocol 4 lets a new key pay during the freeze, by design.
+            // Under protocol 4, a frozen account may still pay once its key has been replaced. That
+            // is intended, so it is not a violation.
             let is_trusted = |action: &PlannedAction| {
                 self.frozen
                     .get(&action.sender)

@@ -139,7 +139,8 @@ impl World {
         self.chain.ask("evm", json!({ "open": { "from": 0 } }))
     }
 
-    /// Sends all but one of a quorum's attestations, and returns the last attestation as a duty.
+    /// Sends the attestations of a quorum of signers, except the last. Returns the last attestation
+    /// as a planned action that must succeed.
     fn attest_by_quorum(&mut self, attestation: Attestation) -> Option<PlannedAction> {
         let body = Evm::Attest(vec![attestation]).body();
         for signer in &HONEST[1..] {

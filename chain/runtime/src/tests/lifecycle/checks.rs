@@ -95,7 +95,8 @@ impl World {
             self.awards.push((sender, entries[0].reference.clone()));
         }
 
-        // Only a price that was in force under the last protocol binds a merchant.
+        // Record a merchant's price only once the chain runs this test's final protocol version.
+        // The merchant owes its customers nothing for earlier prices.
         if body.module == 11
             && MERCHANTS.contains(&sender)
             && self.chain.version() == self.last_protocol
@@ -339,7 +340,8 @@ impl World {
 
     fn withdraw_everything(&mut self, who: u8) {
         let mut left = self.positions(who);
-        // Gateways owe the money of the modules' accounts, and dividends never stop.
+        // Ignore two kinds of leftovers that cannot be cleared. Gateways still owe the money that
+        // backs the POINT in module accounts, and dividends keep accruing.
         left.retain(|position| {
             !(position.is_debt && GATEWAYS.contains(&who))
                 && position

@@ -11,7 +11,8 @@ impl World {
             .is_some()
     }
 
-    /// Has the seats vote for a decision. Returns "ok" if it was executed.
+    /// Proposes a council decision, and has the validators vote for it. Returns "ok" if it was
+    /// executed.
     pub(super) fn resolve(&mut self, decision: Body) -> String {
         let result = self.send(SEATS[0], propose(Electorate::Seats, vec![decision]));
         if result != "ok" {

@@ -295,8 +295,9 @@ impl World {
     }
 
     fn revoke(&mut self, who: u8) -> Option<()> {
-        // Revoking and leaving have the same precondition, but leaving succeeds less often, so
-        // revocations must not get ahead.
+        // Revoke only while there have been no more revocations than voluntary departures. Both
+        // need `may_depart`, and leaving succeeds less often, so revocations would otherwise crowd
+        // it out.
         let count = |kind| self.successes.get(kind).copied().unwrap_or(0);
         (self.may_depart(who) && count("revoke") <= count("leave")).then_some(())?;
         self.send_ok(COUNCIL, set_status(who, Status::Revoked));

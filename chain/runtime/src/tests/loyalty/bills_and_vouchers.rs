@@ -136,7 +136,8 @@ fn voucher_is_claimed_once_and_grants_allowance() {
             [40, 0]
         );
 
-        // The next voucher pays the debt that a refund has left.
+        // The refund has left the customer owing points. The points of the next voucher repay that
+        // debt.
         chain.ok(CAROL, redeem(30, "lunch"));
         chain.ok(TILL, refund("r3", None));
         chain.ok(TILL, award(TEA, "b", wallet(DAVE), 50));

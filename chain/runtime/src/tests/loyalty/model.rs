@@ -116,7 +116,8 @@ impl Model {
         }
 
         for merchant in [TEA, NOODLE] {
-            // The rate was posted in the block after the deposit.
+            // The fixture posts the exchange rate one block (1 ms) after opening the deposit, so
+            // the rate's validity counts from `joined + 1`.
             let joined = chain.deposit(merchant).open.from_ms;
             let deposit = REQUIRED_DEPOSIT as i64;
             let prices = vec![(

@@ -262,7 +262,7 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
     );
 
     chain.ok(COUNCIL, set_status(shop, Status::Revoked));
-    // Alice had her permit from the genesis.
+    // Alice keeps her permit, because the genesis granted it.
     assert_eq!(
         [shop, till, ALICE].map(|who| has_permit(&chain, who)),
         [false, false, true]

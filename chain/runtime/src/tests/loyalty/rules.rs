@@ -179,7 +179,8 @@ fn minting_stops_at_ceiling_or_if_basket_devalues() {
     }
 
     assert_eq!(chain.code(ALICE, unmint(TEA, 201)), 1008);
-    // The points are worth 15,800, but 16,000 were minted against them.
+    // The points in the basket are worth 15,800 units of POINT, less than the 16,000 that were
+    // minted against them.
     chain.ok(ALICE, unmint(TEA, 200));
     let backing = crate::query(
         "reserve",
@@ -246,7 +247,8 @@ fn conversion_is_atomic_limited_and_idempotent() {
     let from = account(TEA);
     let to = account(NOODLE);
     let quote = json!({ "quote": { "from": from, "to": to, "units": "5", "at_ms": chain.time() } });
-    // 500 units of POINT buy 134 units at 3.7 × 1.005, which cost 499.
+    // The sale yields 500 units of POINT. At a price of 3.7 plus a spread of 0.5%, that buys 134
+    // units of the other merchant's points for 499.
     assert_eq!(
         crate::query("exchange", quote, &chain.state),
         Ok(json!("134"))
@@ -285,8 +287,8 @@ fn overdue_shortfall_stops_awards_but_not_sales() {
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 1000));
     chain.ok(ALICE, sell(TEA, 300));
     chain.wait(30 * DAY);
-    // The requirement is the mean of 60,000, 60,000 and 30,000. The deposit has paid for the sale
-    // and its fee.
+    // The required deposit is the mean volume of the last three periods: 60,000, 60,000 and 30,000.
+    // The balance has fallen by the price of the sold points and the fee on them.
     assert_eq!(
         (chain.deposit(TEA).required, chain.deposit(TEA).open.closing),
         (50_000, 29_910)
@@ -332,7 +334,8 @@ fn statement_is_paid_net_after_window_or_ruling() {
         (statement.period.net(), statement.hash),
         (40_000 - 180, chain.deposit(TEA).open.previous)
     );
-    // The requirement is 43,334. The net is not part of the excess.
+    // The required deposit is now 43,334. The merchant may withdraw what exceeds that, except for
+    // the statement's net earnings, which are not paid out yet.
     assert_eq!(chain.deposit(TEA).excess(), REQUIRED_DEPOSIT - 43_334);
 
     let paid = |chain: &Chain| {

@@ -565,7 +565,8 @@ fn random_histories_match_the_model() {
                 .get(usize::from(random[0] % 80))
                 .unwrap_or(&0);
 
-            // A block with a transaction runs only a few timers.
+            // Run an empty block first, because a block with a transaction runs only a few of the
+            // scheduled actions that are due.
             model.advance(chain.time() + 1);
             chain.wait(1);
             model.advance(chain.time() + 1);

@@ -196,7 +196,8 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
         panic!()
     };
 
-    // 2% and 5% of 3.505 POINT, rounded down.
+    // The platform's fee is 2% of 3.505 POINT, and the referrer's commission is 5%. Both are
+    // rounded down.
     assert_eq!(chain.held(&income_account(), POINT) - income, 701);
     assert_eq!(
         (chain.has(REFERRER, POINT), chain.has(TEA, POINT) - before),

@@ -632,7 +632,9 @@ fn self_trading_loses_even_if_price_rises() {
         let id = chain.buy_and_close(ALICE, &[("pot", 5)]);
         let fee = chain.order(id).order.payout.unwrap().fee;
         let reward = (earned(&chain).iter().sum::<u64>() - before) * ticks / ONE_WMALL;
-        // Dividends, the buyback and the largest reward for trade can return 85% of a fee.
+        // A trader can get up to 85% of a fee back through dividends, the buyback and the trade
+        // reward. The growth reward must stay below the other 15%, or fake trades would be
+        // profitable.
         assert!(
             (fee * 13 / 100..fee * 15 / 100).contains(&reward),
             "{reward} of {fee}"

@@ -411,7 +411,8 @@ fn report_sells_after_period_and_hides_small_groups() {
     for who in buyers.clone().skip(1) {
         chain.buy_and_close(who, &[("kite", 2), ("hat", 1)]);
     }
-    // A group's size counts distinct buyers, so a repeat order does not add to it.
+    // A market report counts the distinct buyers in each category, so a second order by the same
+    // buyer does not raise the count.
     chain.buy_and_close(buyers.end - 1, &[("hat", 1)]);
     chain.buy_and_close(buyers.start, &[("kite", 1)]);
 

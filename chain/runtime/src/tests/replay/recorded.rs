@@ -37,7 +37,8 @@ const RELEASED: [(u16, &str); 3] = [
         "f567472487814e8a7f11dad1ecf303dc2795a543814f978ba2a0e162ff5a5c49",
     ),
 ];
-/// A case is left out if covering it needs more than this many bytes of blocks.
+/// A `CoverageCase` is left out of the recorded file if the blocks needed to exercise it take more
+/// than this many bytes.
 const MAX_BYTES_PER_CASE: usize = 24_000;
 /// The maximum size of a recorded file, which keeps it within the repository's limit.
 const MAX_FILE_BYTES: usize = 1_000_000;
@@ -216,7 +217,7 @@ impl Runtime for ObservedRuntime {
     }
 }
 
-/// Adds the cases of a receipt. A scheduled action has no `body`.
+/// Adds each `CoverageCase` that a receipt exercises. `body` is `None` for a scheduled action.
 fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<CoverageCase>) {
     if let Some(body) = body
         && let Ok(module) = crate::framework::registry::find_module(body.module)
@@ -289,7 +290,8 @@ fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<CoverageCase>> {
     blocks.collect()
 }
 
-/// Replays the chains of one protocol, and returns their cases.
+/// Replays the recorded chains of one protocol version, and returns the behaviours that they
+/// exercise.
 fn replay_protocol(protocol: u16) -> BTreeSet<CoverageCase> {
     let packed: PackedRecordings =
         decode(&std::fs::read(recording_path(protocol)).unwrap()).unwrap();

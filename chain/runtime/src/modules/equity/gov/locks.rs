@@ -45,7 +45,8 @@ impl VoteRules {
         }
     }
 
-    /// Returns the rules with which a vote was opened, unless that was before protocol 5.
+    /// Returns the voting parameters that were recorded for the vote that opened at `opened_ms`.
+    /// Returns `None` if the vote opened before protocol 5, which introduced these records.
     pub(super) fn for_vote_opened_at(context: &Context<'_, '_>, opened_ms: u64) -> Option<Self> {
         context
             .is_active(Rule::FixedVoteRules)
@@ -58,13 +59,15 @@ impl VoteRules {
     Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 pub struct Lock {
-    /// The units that count for votes, including a candidate's stake.
+    /// The amount of locked WMALL, which gives voting weight. If the member is a validator
+    /// candidate, this includes its stake.
     #[serde(with = "Decimal")]
     pub locked: u64,
-    /// The units that return at `unlock_ms`.
+    /// The amount of WMALL that the member has asked to unlock, and that is paid back by
+    /// `unlock_ms`.
     #[serde(with = "Decimal")]
     pub unlocking: u64,
-    /// When they return, in milliseconds since the Unix epoch.
+    /// The time by which the `unlocking` amount is paid back, in milliseconds since the Unix epoch.
     pub unlock_ms: u64,
     /// The member's controlling group, or an empty text.
     pub group: String,
@@ -75,11 +78,11 @@ pub struct Lock {
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 pub struct Voter {
-    /// The units that its members have locked.
+    /// The total amount of WMALL locked by the members that share this vote.
     #[serde(with = "Decimal")]
     pub locked: u64,
-    /// The square root of `locked` in whole WMALL, up to the cap, as of the voter's last change or
-    /// vote.
+    /// The voting weight: the square root of the number of whole WMALL in `locked`, limited to the
+    /// maximum weight. It is recomputed only when the voter changes or casts a vote.
     pub weight: u64,
     /// When a member with locked WMALL last joined this voter. The voter has no weight in votes
     /// that were open at that time.
@@ -195,8 +198,10 @@ pub(super) fn voter_and_weight(
     Ok((id, weight))
 }
 
-/// Records the rules of a weighted vote. WMALL that is unlocked from now on does not return before
-/// `until_ms`.
+/// Records that a weighted vote opens now, with the voting parameters that apply to it.
+///
+/// WMALL that members unlock from now on is not paid back before `until_ms`, so it cannot move to
+/// another account and vote twice.
 pub(super) fn record_vote_opening(context: &mut Context<'_, '_>, until_ms: u64) {
     if context.is_active(Rule::FixedVoteRules) {
         context.put(
@@ -339,7 +344,8 @@ pub(super) fn active_weight(context: &Context<'_, '_>) -> u64 {
         .saturating_sub(inactive_weight(context))
 }
 
-/// Returns the unlocks that are not due yet. Those from before protocol 4 share one date.
+/// Returns a member's requests to unlock WMALL that are still waiting, as `(payback time, amount)`.
+/// All requests made before protocol 4 are combined into one entry.
 fn pending_unlocks(context: &Context<'_, '_>, member: &AccountId, lock: &Lock) -> Vec<(u64, u64)> {
     let mut all = context
         .get(&PENDING_UNLOCKS, member)

@@ -31,7 +31,7 @@ pub struct Poll {
     pub options: Vec<String>,
     /// The number of voters so far.
     pub ballots: u32,
-    /// Their total weight.
+    /// The total voting weight of the ballots cast so far.
     pub turnout: u64,
     /// The number of the winning option.
     pub winner: Option<u8>,

@@ -72,14 +72,15 @@ impl Measure {
     }
 }
 
-/// What is proposed.
+/// The content of a proposal: its text, who votes on it, and the actions that it would execute.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Motion {
     /// A one-line title.
     pub title: String,
     /// The rationale, which may be empty or have line breaks.
     pub text: String,
-    /// Who decides. It must be the electorate of every measure.
+    /// Who votes on the proposal. Every action in `measures` must be one that these voters may
+    /// decide.
     pub electorate: Electorate,
     /// The actions to execute. A proposal of plain text has none.
     pub measures: Vec<Measure>,
@@ -102,7 +103,7 @@ pub enum Stage {
     Failed,
 }
 
-/// A seat's vote.
+/// One validator's vote on a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct SeatVote {
     /// The validator's key.
@@ -124,7 +125,7 @@ pub struct Proposal {
     /// The units of WMALL that the proposer has deposited.
     #[serde(with = "Decimal")]
     pub deposit: u64,
-    /// How far it has come.
+    /// The proposal's current stage, from voting to execution.
     pub stage: Stage,
     /// The start of its vote, in milliseconds since the Unix epoch.
     pub from_ms: u64,
@@ -132,13 +133,13 @@ pub struct Proposal {
     pub until_ms: u64,
     /// The time of its execution, if it passes.
     pub due_ms: u64,
-    /// The votes in favour, in seats or weight.
+    /// The votes in favour: a number of validators or, in a weighted vote, a sum of voting weights.
     pub yes: u64,
-    /// The votes against, in seats or weight.
+    /// The votes against, counted in the same way as the votes in favour.
     pub no: u64,
     /// The number of seats that must approve or, in a weighted vote, the minimum turnout.
     pub needed: u64,
-    /// The votes on a protocol matter.
+    /// Each validator's vote, if this is a proposal that the validators decide.
     pub seats: Vec<SeatVote>,
 }
 
@@ -491,14 +492,14 @@ pub(super) fn mark_failed_unless_executed(
     Ok(())
 }
 
-/// Why decisions cannot form one proposal.
+/// The reason why a list of council actions cannot be combined into one proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidMotion {
-    /// The decision at this index has no electorate.
+    /// The action at this index is not one that can be put to a vote.
     #[error("this decision cannot be proposed")]
     NotProposable(usize),
-    /// The decisions have different electorates.
+    /// Some of the actions are decided by the validators, and others by the members' weighted vote.
     #[error("the seats decide on some of these decisions, and the voting weight on others")]
     MixedElectorates,
 }

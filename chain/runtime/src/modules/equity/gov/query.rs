@@ -16,7 +16,8 @@ pub struct Contender {
     /// The node's key.
     #[serde(with = "Hexadecimal")]
     pub key: PublicKey,
-    /// Its candidacy. A validator from before the association may have none.
+    /// The node's registration as an election candidate. A node that became a validator before the
+    /// association took over from the council may have none.
     pub candidate: Option<Candidate>,
     /// Whether it is a validator now.
     pub has_seat: bool,
@@ -50,7 +51,7 @@ pub struct Association {
 pub struct VotingPower {
     /// The member's own WMALL.
     pub lock: Lock,
-    /// The weight with which it votes.
+    /// The voting weight of the member, or of its controlling group if it has one.
     pub weight: u64,
 }
 

@@ -19,7 +19,8 @@ use crate::wmall::{faulty, has_council_handed_over};
 
 /// The roll call that is open, if any.
 pub const ROLL_CALL: Table<(), RollCall> = Table::new(GOV_MODULE, "roll-call");
-/// The validators and candidates as of the last roll call that has ended.
+/// For each validator and candidate, how many roll calls in a row it has missed. Updated when a
+/// roll call ends.
 pub const PRESENCE: Table<(), Vec<Presence>> = Table::new(GOV_MODULE, "presence");
 /// The number of roll calls that each validator's account has attended since the last daily reward.
 pub(crate) const ATTENDANCE: Table<(), Vec<(AccountId, u64)>> =
@@ -79,7 +80,7 @@ pub fn unanswered(
     )))
 }
 
-/// Returns the validators, and then the other candidates.
+/// Returns the validators' keys, followed by the keys of the candidates that are not validators.
 pub(super) fn validator_and_candidate_keys(
     seats: &[PublicKey],
     candidates: &[Candidate],
@@ -338,7 +339,8 @@ pub(super) fn close_roll_call(context: &mut Context<'_, '_>) {
     let before = context.get(&PRESENCE, &()).unwrap_or_default();
     context.delete(&ROLL_CALL, &());
 
-    // With at most F answers, the roll call proves nothing: the chain may have been halted.
+    // Ignore the roll call unless more validators answered than may be faulty (F). So few answers
+    // do not prove that the others are offline, because the chain may have been halted.
     if call.answered.len() <= faulty(seats.keys.len()) {
         return;
     }

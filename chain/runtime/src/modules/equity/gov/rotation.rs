@@ -19,8 +19,10 @@ pub(crate) struct Incumbent {
     pub(crate) is_unfit: bool,
 }
 
-/// Returns the next validators, or `None` if they stay. `winners` are the running candidates that may have a seat, best
-/// first. Incumbents keep the seats, up to `size`, that the winners leave empty.
+/// Returns the next validator set, or `None` if the set does not change.
+///
+/// `winners` are the eligible candidates whose nodes are online, highest ranked first. If they fill
+/// fewer than `size` seats, current validators keep the remaining seats.
 ///
 /// A step changes at most F seats. A newcomer may not have caught up, so a step must also leave a quorum of validators
 /// that have answered the last roll call.
@@ -71,7 +73,8 @@ pub(crate) fn next_seats(
     (1..=faulty(current.len())).rev().find_map(step)
 }
 
-/// A seated key, and the key with which its member has replaced it.
+/// A member's change of validator key: the `old` key that is still in the validator set, and the
+/// `new` key that replaces it.
 pub(super) struct KeySuccession {
     pub(super) old: PublicKey,
     pub(super) new: PublicKey,

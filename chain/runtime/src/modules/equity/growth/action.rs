@@ -14,7 +14,8 @@ use crate::wmall::wmall_amount_part;
 pub enum Act {
     /// The council starts a campaign, in place of the last one.
     Start(Campaign),
-    /// The beneficiary of an allocation pays units of WMALL into its pool. The reference is optional.
+    /// Pays WMALL into a reward pool. The sender must be the beneficiary of the share of the WMALL
+    /// supply (the allocation) that funds this pool. The reference is optional.
     Fund {
         pool: Pool,
         #[serde(with = "Decimal")]

@@ -13,7 +13,8 @@ use crate::modules::prelude::*;
 use crate::rewards::{EARNINGS, MAX_REBATE};
 use crate::wmall::{WMALL_DECIMALS, listed_wmall};
 
-/// The account that has the funds and the unclaimed rewards.
+/// The name of the module account that holds the WMALL of the reward pools, and all unclaimed
+/// rewards.
 pub(super) const GROWTH_REWARDS_ACCOUNT: &str = "rewards";
 
 /// Returns the price at which WMALL is valued: the campaign's, or the market's if that is higher.
@@ -163,7 +164,8 @@ pub(super) fn start_campaign(context: &mut Context<'_, '_>, campaign: Campaign) 
     Ok(())
 }
 
-/// Returns a pool's fund, if the sender is the beneficiary of its allocation.
+/// Loads a reward pool's balance and budget. Fails unless the sender is the beneficiary of the
+/// WMALL allocation that funds the pool.
 fn require_senders_fund(context: &Context<'_, '_>, pool: Pool) -> Outcome<Fund> {
     let grants = context.get(&GRANTS, &()).unwrap_or_default();
     let is_own = grants

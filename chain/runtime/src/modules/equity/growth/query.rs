@@ -5,7 +5,8 @@ use super::state::{CAMPAIGN, Campaign, Fund, POOL_FUNDS, Pool, REFERRERS};
 use super::statements::{ACCOUNT_BOOKS, MonthlyStatement};
 use crate::modules::prelude::*;
 
-/// The campaign and its funds, whose figures move in steps of 1% of their budgets.
+/// The reward campaign and the pools that pay for it. The pools' figures are rounded to steps of 1%
+/// of their budgets, so that they do not reveal individual fees.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct GrowthOverview {
@@ -16,9 +17,9 @@ pub struct GrowthOverview {
     /// The price at which WMALL is valued now, in 0.00000001 POINT.
     #[serde(with = "Decimal")]
     pub price: u64,
-    /// The fund for activity.
+    /// The pool that rewards sellers, customers and communities.
     pub community: Fund,
-    /// The fund for invitations.
+    /// The pool that rewards accounts for inviting customers.
     pub marketing: Fund,
 }
 
@@ -33,7 +34,8 @@ pub struct Contributor {
     /// The units of WMALL that it can claim.
     #[serde(with = "Decimal")]
     pub claimable: u64,
-    /// The statements of at least the last 24 months with movements, newest first.
+    /// The account's monthly statements, newest first. Months without activity have no statement.
+    /// At least the latest 24 statements are kept.
     pub statements: Vec<MonthlyStatement>,
 }
 

@@ -12,7 +12,8 @@ pub(super) const TOTAL_UNCLAIMED_REWARDS: Table<(), u64> = Table::new(GROWTH_MOD
 /// The account whose invitation each account has accepted.
 pub(crate) const REFERRERS: Table<AccountId, AccountId> = Table::new(GROWTH_MODULE, "referrers");
 
-/// An allocation that pays rewards.
+/// A pool of WMALL that pays growth rewards. Each pool is funded from the share of the WMALL supply
+/// (the allocation) of the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "GrowthPool")]
@@ -32,7 +33,7 @@ impl Pool {
     }
 }
 
-/// A pool's units of WMALL.
+/// The balance, budget and spending of a reward pool, in units of WMALL.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
@@ -73,7 +74,7 @@ impl Fund {
     }
 }
 
-/// The voted terms of the rewards.
+/// The budgets and the reward rate of a growth campaign, as decided by vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "GrowthCampaign")]
 pub struct Campaign {

@@ -5,12 +5,13 @@ use crate::point::point_amount_part;
 use crate::wmall::wmall_amount_part;
 
 pub(super) const ACCOUNT_BOOKS: Table<AccountId, AccountBooks> = Table::new(GROWTH_MODULE, "books");
-/// The earlier statements, by account and by their number modulo [`MAX_PAST_STATEMENTS`].
+/// Each account's monthly statements other than its latest. They form a ring buffer: the key is the
+/// account, and the statement's number modulo [`MAX_PAST_STATEMENTS`].
 const PAST_STATEMENTS: Table<(AccountId, u32), MonthlyStatement> =
     Table::new(GROWTH_MODULE, "statements");
 const MAX_PAST_STATEMENTS: u32 = 24;
 
-/// The kind of movement that a statement line sums.
+/// A category of income or spending. A monthly statement has one line per category.
 #[derive(
     Debug,
     Clone,
@@ -39,27 +40,27 @@ pub enum Heading {
     ReportsBought,
     /// WMALL bid for advertising.
     BidsPlaced,
-    /// WMALL of those bids that came back.
+    /// WMALL that was bid for advertising and then returned to the bidder.
     BidsReturned,
-    /// WMALL of those bids that went to the treasury.
+    /// WMALL that was bid for advertising and then paid to the treasury.
     AdvertisingPaid,
     /// WMALL earned as a seller, a customer or a community.
     ActivityRewards,
     /// WMALL earned for invited customers.
     InvitationRewards,
-    /// WMALL of those rewards that was paid out.
+    /// WMALL that the account has claimed from its activity and invitation rewards.
     RewardsClaimed,
 }
 
-/// The sum of a month's movements of one kind.
+/// One line of a monthly statement: the total for one category of income or spending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct MonthlyLine {
-    /// The kind, which also gives the asset.
+    /// The category. It also determines whether the amount is in POINT or WMALL.
     pub heading: Heading,
-    /// Number of movements.
+    /// The number of amounts that were added to this line.
     pub count: u64,
-    /// Their sum.
+    /// The total amount, in the asset's smallest unit.
     #[serde(with = "Decimal")]
     pub units: u64,
 }
@@ -75,7 +76,8 @@ impl MonthlyLine {
     }
 }
 
-/// An account's movements in a calendar month, in UTC.
+/// What an account earned and spent on commissions, rewards, advertising and reports in one
+/// calendar month (UTC).
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]

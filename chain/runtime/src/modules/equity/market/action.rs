@@ -12,7 +12,7 @@ use crate::wmall::wmall_amount_part;
 pub struct Quantity {
     /// The asset.
     pub asset: AssetId,
-    /// Its units.
+    /// The amount, in the asset's smallest unit.
     #[serde(with = "Decimal")]
     pub units: u64,
 }
@@ -24,7 +24,8 @@ pub struct Quantity {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// Places a limit order, and holds its funds. The hold's id is the order's.
+    /// Places a limit order. The funds for the order are reserved in a ledger hold, which has the
+    /// same id as the order.
     Place {
         terms: Terms,
         valid_for_ms: u64,

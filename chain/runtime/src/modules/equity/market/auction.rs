@@ -33,7 +33,8 @@ fn buyback_bid(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Op
     })
 }
 
-/// Fills `units` of an order: captures `given` from its hold, and updates or removes the order.
+/// Records that `units` of an order have traded. Takes `given`, the amount that the owner pays for
+/// them, from the order's reserved funds, and then updates or removes the order.
 fn fill_order(
     context: &mut Context<'_, '_>,
     pair: &mut Pair,
@@ -71,7 +72,8 @@ fn fill_order(
     Ok(context.capture_part(order.id, given)?)
 }
 
-/// Settles the trades. `bought_back` units go to the buyback, and are burnt.
+/// Makes the payments for an auction's trades. `bought_back` is the amount of WMALL that the
+/// network itself has bought in the auction, which is burnt.
 fn settle_trades(
     context: &mut Context<'_, '_>,
     asset: AssetId,

@@ -23,7 +23,7 @@ pub const MAX_ORDERS: (usize, usize) = (16, 128);
 pub const PAIRS: Table<AssetId, Pair> = Table::new(MARKET_MODULE, "pairs");
 /// The open orders, by asset, side and id.
 pub const ORDERS: Table<Position, Order> = Table::new(MARKET_MODULE, "orders");
-/// The positions of the open orders, by owner and id; see [`owner_index_key`].
+/// An index from an open order's owner and id to its key in `ORDERS`; see [`owner_index_key`].
 pub(super) const ORDERS_BY_OWNER: Table<Position, u128> = Table::new(MARKET_MODULE, "own-orders");
 
 /// Whether an order buys or sells its asset for POINT.
@@ -41,7 +41,8 @@ pub enum Side {
 pub struct Commission {
     /// A member with the role `broker`.
     pub broker: AccountId,
-    /// The share of the POINT, in basis points. A buyer pays it in addition.
+    /// The commission, in basis points of the trade's value in POINT. A buyer pays it on top of the
+    /// price.
     pub bps: u16,
 }
 
@@ -72,7 +73,7 @@ pub struct Order {
     pub id: u64,
     /// The account that placed it.
     pub owner: AccountId,
-    /// What is left of it.
+    /// The order's terms, with the quantity reduced to the part that has not traded yet.
     pub terms: Terms,
     /// When it expires, in milliseconds since the Unix epoch.
     pub until_ms: u64,
@@ -123,7 +124,7 @@ pub(super) fn owner_index_range(owner: &AccountId) -> RangeInclusive<u128> {
     owner_index_key(owner, 0).0..=owner_index_key(owner, u64::MAX).0
 }
 
-/// Returns the positions of one side of a book.
+/// Returns the range of keys in `ORDERS` that holds an asset's buy orders or its sell orders.
 pub(super) fn book_side_key_range(asset: AssetId, side: Side) -> RangeInclusive<u128> {
     order_book_key(asset, side, 0).0..=order_book_key(asset, side, u64::MAX).0
 }
@@ -386,7 +387,8 @@ pub(super) fn place_order(
     Ok(())
 }
 
-/// Withdraws the order at a position, if it is still open.
+/// Removes and refunds the order stored under the key `at`. Does nothing if the order is no longer
+/// open.
 pub(super) fn withdraw_order_at(context: &mut Context<'_, '_>, at: u128) -> Outcome {
     let Some(order) = context.get(&ORDERS, &Position(at)) else {
         return Ok(());

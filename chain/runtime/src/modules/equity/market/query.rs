@@ -44,7 +44,8 @@ pub struct TreasuryQuote {
     /// The price of one WMALL, in 0.00000001 POINT. Null if there is no offer, or no recent trade.
     #[serde(with = "MaybeDecimal")]
     pub price: Option<u64>,
-    /// The units of WMALL that are left of the day's limit, as far as the treasury's funds cover them.
+    /// How many units of WMALL the treasury can still trade today: the rest of its daily limit, or
+    /// less if it lacks the funds.
     #[serde(with = "Decimal")]
     pub left_today: u64,
 }

@@ -59,7 +59,7 @@ pub struct Offer {
     pub ceiling: u64,
 }
 
-/// Returns the positions of the last `count` auctions.
+/// Returns the range of keys in `AUCTIONS` that holds an asset's last `count` auctions.
 pub(super) fn last_auctions_range(asset: AssetId, pair: &Pair, count: u64) -> RangeInclusive<u128> {
     position_in_group(asset.0, pair.auctions.saturating_sub(count).into()).0
         ..=position_in_group(asset.0, pair.auctions.into()).0
@@ -169,7 +169,8 @@ pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pa
     }
 }
 
-/// The sender buys `units` of WMALL from the treasury or sells them to it, within `limit` units of POINT.
+/// Lets the sender buy `units` of WMALL from the treasury, or sell them to it. `limit` is the most
+/// POINT that a buyer pays, or the least that a seller accepts.
 pub(super) fn trade_with_treasury(
     context: &mut Context<'_, '_>,
     side: Side,

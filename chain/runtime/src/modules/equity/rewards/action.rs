@@ -16,7 +16,8 @@ pub enum Act {
     SetBudget(Budget),
     /// The council replaces the attestors.
     SetAttestors(Attestors),
-    /// A merchant names its community, or none.
+    /// A merchant sets or clears its community: the account that also earns rewards from the
+    /// merchant's fees.
     Join { community: Option<AccountId> },
     /// Sets the payout account of a data node's disks. Anyone can send it.
     Register(Vec<Registration>),

@@ -37,8 +37,8 @@ pub(super) fn close_period(context: &mut Context<'_, '_>) -> Outcome {
     context.put(&PERIODS, &Position(period.number.into()), &period);
     begin_period(context, period.number.saturating_add(1));
 
-    // Storage is paid in a separate action with its own work limit, so a failure cannot stop the
-    // next period.
+    // Pay the data nodes' storage rewards in a separate scheduled action, which has its own work
+    // limit. If that payment fails, the next reward period still begins.
     if let Some(period @ 1..) = period.number.checked_sub(1) {
         context.schedule_system(context.time, encode(&Due::PayStorage { period }));
     }

@@ -19,10 +19,10 @@ pub const EARNINGS: Table<AccountId, Earnings> = Table::new(REWARDS_MODULE, "ear
 )]
 #[schemars(rename = "RewardBudget")]
 pub struct Budget {
-    /// For merchants and communities.
+    /// The budget for rewarding merchants and their communities.
     #[serde(with = "Decimal")]
     pub trade: u64,
-    /// For data nodes.
+    /// The budget for rewarding data nodes.
     #[serde(with = "Decimal")]
     pub storage: u64,
 }
@@ -39,7 +39,7 @@ pub struct Period {
     pub from_ms: u64,
     /// End, in milliseconds since the Unix epoch.
     pub until_ms: u64,
-    /// The fees that count for merchants and communities.
+    /// The total of the period's fees on which merchants and communities earn rewards.
     #[serde(with = "Decimal")]
     pub fees: u64,
     /// The reward of the merchants and communities. While the period is open, this is the upper
@@ -61,10 +61,11 @@ pub struct Earnings {
     /// What the account can claim.
     #[serde(with = "Decimal")]
     pub claimable: u64,
-    /// The fees that count for the account in `period`.
+    /// The fees credited to the account in `period`. They determine its share of that period's
+    /// reward.
     #[serde(with = "Decimal")]
     pub fees: u64,
-    /// The number of that period.
+    /// The number of the reward period in which `fees` were paid.
     pub period: u32,
     /// The community that a merchant has named.
     pub community: Option<AccountId>,

@@ -39,7 +39,8 @@ const REDUNDANCY_WEIGHTS: [ModuleParameter; 3] = [UNPROTECTED, SINGLE, DOUBLE];
 pub struct Attestors {
     /// Up to seven different accounts.
     pub accounts: Vec<AccountId>,
-    /// How many of them must confirm a figure.
+    /// How many attestors must confirm a measurement of a data node before it counts towards
+    /// rewards.
     pub threshold: u8,
 }
 
@@ -73,7 +74,8 @@ impl Registration {
 pub struct NodeFigures {
     /// The node's name, of at most 64 bytes.
     pub node: String,
-    /// The key of the node's disk whose payout account counts.
+    /// The public key of one of the node's disks. The node's reward goes to the payout account
+    /// registered for this disk.
     #[serde(with = "Hexadecimal")]
     pub disk: PublicKey,
     /// The mean bytes held in pools that survive no loss.
@@ -96,7 +98,8 @@ pub struct NodeFigures {
 /// A data node's result in one period.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct NodeReward {
-    /// The figures that a threshold of attestors confirmed or exceeded.
+    /// The measurements on which the reward is based. For each value, the required number of
+    /// attestors reported at least that much.
     pub figures: NodeFigures,
     /// The payout account. A node without one earns nothing.
     pub account: Option<AccountId>,
@@ -111,7 +114,7 @@ impl NodeFigures {
         let classes = [self.unprotected_bytes, self.single_bytes, self.double_bytes]
             .into_iter()
             .zip(weights);
-        // The limit keeps the sum over all nodes within 64 bits.
+        // Cap each node's weighted bytes at 2^54, so that the sum over all nodes fits in a `u64`.
         let bytes = classes
             .map(|(bytes, bps)| mul_div_floor(bytes, bps, BPS))
             .fold(0, u64::saturating_add)

@@ -8,8 +8,10 @@ use crate::wmall::{LISTED, Request, VALIDATORS_ACCOUNT, listed_wmall};
 /// How much of the validators' WMALL allocation has been paid out so far.
 const PAID_TO_VALIDATORS: Table<(), u64> = Table::new(REWARDS_MODULE, "validators-paid");
 
-/// Pays all that is due, and returns the time of the next payment unless this was the last. If no validator took part,
-/// the day's units go to the next day.
+/// Shares the WMALL that has become due among the validators, in proportion to the roll calls that
+/// each attended. If no validator attended any, the amount carries over to the next day.
+///
+/// Returns the time of the next payment, or `None` if this was the last.
 pub(super) fn pay_daily_rewards(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
     let asset = listed_wmall(context)?;
     let listed_ms = context

@@ -27,7 +27,8 @@ pub struct Call {
     /// The arguments: non-empty strings of at most 16 KiB in total.
     #[serde(default)]
     pub arguments: Vec<String>,
-    /// The only amount that the call can take from its sender.
+    /// The payment attached to the call, if any. The contract cannot take anything else from the
+    /// sender.
     pub funds: Option<Funds>,
 }
 
@@ -54,7 +55,8 @@ pub enum Act {
     },
     /// The council disables or enables a contract.
     SetEnabled { contract: u32, is_enabled: bool },
-    /// The seats approve a voting script, or withdraw their approval.
+    /// The validators approve a contract as a script that counts ballots, or withdraw their
+    /// approval.
     SetApproved { contract: u32, is_approved: bool },
     /// The owner disables its contract. Only the council can enable it again.
     Stop { contract: u32 },
@@ -96,7 +98,7 @@ pub enum Event {
         topic: String,
         text: String,
     },
-    /// The result of a call, and the part of its limit that it used.
+    /// A contract call returned `output`, and used `work` units of its execution budget.
     Returned { output: String, work: u64 },
     /// A call has paid a contract. Its owner may see this.
     Paid {
@@ -125,7 +127,7 @@ impl Event {
         })
     }
 
-    /// Returns the output of a call, and its work.
+    /// Reads a contract call's output and its execution cost (work) from the transaction's receipt.
     pub fn returned_in(receipt: &Receipt) -> Option<(String, u64)> {
         let Self::Returned { output, work } = Self::of(receipt).last()? else {
             return None;

@@ -125,7 +125,8 @@ pub(super) fn deploy(
         context.put(&CODE, &contract.code, &code);
         contract.save(context);
         if context.is_active(Rule::ModuleAccounts) {
-            // A contract can pay out a plain transfer only if it can see its balance.
+            // Let the contract's account accept plain transfers only if the contract imports the
+            // balance function. Otherwise it could not notice such funds, or pay them out.
             let sees_balance = module.imports.contains(&Function::Balance);
             let intake = if sees_balance {
                 AcceptedPayments::Open

@@ -30,7 +30,7 @@ struct ContractHost<'a, 'b, 'c> {
     input: &'a str,
     funds: Option<Funds>,
     has_seen_funds: bool,
-    /// The part of the funds that the call has paid out again.
+    /// How much of the payment attached to this call the contract has already paid out.
     passed_on: u64,
     /// The output so far, or the failure of a host function.
     outcome: Outcome<String>,
@@ -88,8 +88,11 @@ impl ContractHost<'_, '_, '_> {
         Ok((at, slot))
     }
 
-    /// Deducts a payout from the payments that the owner can refund. It counts first against the
-    /// funds that the caller attached, and then against the recipient's payments.
+    /// Records that the contract has paid `units` to `to`, so that its owner cannot refund the same
+    /// money later.
+    ///
+    /// The amount is deducted from the caller's refundable payments, up to the funds attached to
+    /// this call. Any rest is deducted from the recipient's refundable payments.
     fn count_payout(&mut self, to: AccountId, asset: AssetId, units: u64) {
         let attached = self
             .funds

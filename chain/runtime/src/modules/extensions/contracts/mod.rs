@@ -32,7 +32,8 @@ impl Module for Contracts {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&CONTRACTS, &CODE];
 
     type Act = Act;
-    /// The migration's cursor: the id of the first contract whose account is not marked yet.
+    /// Where the migration continues: the id of the first contract whose account is not yet
+    /// registered as a module account.
     type Due = u32;
     type Event = Event;
     type Query = query::Query;

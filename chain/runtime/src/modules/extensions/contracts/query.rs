@@ -18,7 +18,8 @@ pub struct Trial {
     pub output: String,
     /// The work that a successful call used.
     pub work: u64,
-    /// A limit for sending the call. It has a margin, because the state can change meanwhile.
+    /// The suggested work limit for sending the call in a transaction. It includes a margin,
+    /// because the state may change before the transaction runs.
     pub limit: u64,
 }
 
@@ -34,7 +35,8 @@ pub(crate) enum Query {
         owner: AccountId,
         after: Option<String>,
     },
-    /// Runs a call at a time, with the largest limit, and discards its changes.
+    /// Simulates a contract call at the time `at_ms` with the maximum work limit, and discards its
+    /// changes.
     Try {
         call: Call,
         caller: Option<AccountId>,

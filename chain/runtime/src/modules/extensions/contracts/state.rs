@@ -71,7 +71,8 @@ impl Contract {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ContractSlot")]
 pub struct Slot {
-    /// The key. A reader must compare it, because a position has only part of its hash.
+    /// The full key. The table is indexed by a truncated hash of the key, so a reader must compare
+    /// this field to rule out a collision.
     pub key: String,
     /// The value, which is never empty.
     pub value: String,

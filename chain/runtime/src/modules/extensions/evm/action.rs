@@ -16,7 +16,8 @@ pub enum Act {
     Appoint { token: Token, mandate: Mandate },
     /// The council halts or reopens the ledger's side of the bridge.
     Halt { is_halted: bool },
-    /// Locks WMALL, to be minted within `timeout_s`. The reference is optional.
+    /// Locks the sender's WMALL, so that tokens for it can be minted to `to` on the EVM chain
+    /// within `timeout_s` seconds. The reference is optional.
     Send {
         to: EvmAddress,
         #[serde(with = "Decimal")]
@@ -24,7 +25,8 @@ pub enum Act {
         timeout_s: u32,
         reference: String,
     },
-    /// A signer attests. An attestation that is out of date is ignored, so that it cannot block the others.
+    /// A bridge signer submits its signatures and its observations of the EVM chain. An outdated
+    /// attestation is ignored, so that it does not make the others in the list fail.
     Attest(Vec<Attestation>),
     /// A signer stops the ledger's side of the bridge, until a quorum resumes it.
     Pause,

@@ -45,7 +45,8 @@ fn open_vault(
 
     let gateway = members::active_member(context, &context.sender, Role::Gateway)?;
     let at = Position(gateway.id.into());
-    // A second vault would not know which payouts the first has made.
+    // Allow only one vault per gateway. A second vault would not know which withdrawals the first
+    // has already paid out.
     ensure(context.get(&VAULTS, &at).is_none(), Error::HasVault)?;
 
     let first_payout = context.get(&PAYOUT_COUNTS, &gateway.id).unwrap_or(0);
@@ -87,7 +88,8 @@ impl Module for Evm {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&BRIDGE, &TRANSFERS, &BURNS, &VAULTS];
 
     type Act = Act;
-    /// Releases the burns that have waited for a new day.
+    /// The module's only scheduled action resumes paying out WMALL for burnt tokens, for example
+    /// once a new day has reset the daily limit.
     type Due = ();
     type Event = ();
     type Query = query::Query;

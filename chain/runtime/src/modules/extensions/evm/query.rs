@@ -41,7 +41,7 @@ pub(crate) enum Query {
     Overview { at_ms: u64 },
     /// Up to 32 open transfers, starting at a number.
     Open { from: u64 },
-    /// The votes on an undecided matter.
+    /// The signers' votes on a question that the bridge committee has not decided yet.
     Votes(Matter),
 }
 

@@ -3,7 +3,10 @@
 use super::address::EvmAddress;
 use crate::modules::prelude::*;
 
-/// Maximum number of attestations in one action, and of burns that can be attested ahead of an unconfirmed one.
+/// Maximum number of attestations in one action.
+///
+/// It also limits how far signers can run ahead: they can attest only this many token burns,
+/// counted from the first burn that is still unconfirmed.
 pub const MAX_ATTESTATIONS: usize = 32;
 /// The module account that holds the WMALL backing the token.
 pub(super) const LOCKED_ACCOUNT: &str = "locked";
@@ -12,14 +15,16 @@ pub(super) const LOCKED_ACCOUNT: &str = "locked";
 pub const BRIDGE: Table<(), Bridge> = Table::new(EVM_MODULE, "bridge");
 /// All transfers to the EVM chain, by their transaction.
 pub const TRANSFERS: Table<TransactionId, Outbound> = Table::new(EVM_MODULE, "transfers");
-/// The confirmed burns, by the token's number for them.
+/// The token burns that the committee has confirmed, by the sequence number that the token contract
+/// gave each burn.
 pub const BURNS: Table<u64, Burn> = Table::new(EVM_MODULE, "burns");
 /// The stablecoin vaults, by the member id of their gateway.
 pub const VAULTS: Table<Position, Vault> = Table::new(EVM_MODULE, "vaults");
 /// The id and the sender of each open transfer, by its number.
 pub(super) const OPEN_TRANSFERS: Table<Position, (TransactionId, AccountId)> =
     Table::new(EVM_MODULE, "open");
-/// The confirmation time of each burn that is not fully released, by the burn's number.
+/// The confirmed token burns whose WMALL has not been paid out in full. Maps a burn's number to the
+/// time of its confirmation.
 pub(super) const WAITING_BURNS: Table<Position, u64> = Table::new(EVM_MODULE, "waiting");
 pub(super) const VOTES: Table<Matter, Vec<Vote>> = Table::new(EVM_MODULE, "votes");
 /// The time of each signer's and vault gateway's last report, and whether it was healthy.
@@ -100,22 +105,22 @@ pub struct Bridge {
     pub transfers: u64,
     /// The first burn that is not confirmed.
     pub next_burn: u64,
-    /// The sum of the open transfers.
+    /// The total amount of the transfers that are neither minted nor refunded yet.
     #[serde(with = "Decimal")]
     pub pending: u64,
     /// The sum of all confirmed mints, plus the WMALL donated with `Cover` to back tokens that were
     /// minted without a transfer.
     #[serde(with = "Decimal")]
     pub minted: u64,
-    /// The sum of all releases.
+    /// The total WMALL paid out for tokens that were burnt on the EVM chain.
     #[serde(with = "Decimal")]
     pub released: u64,
     /// The day that `sent_today` and `released_today` cover, counted from the Unix epoch.
     pub day: u64,
-    /// That day's transfers, less those that were refunded.
+    /// The WMALL sent to the EVM chain on `day`, not counting transfers that were refunded.
     #[serde(with = "Decimal")]
     pub sent_today: u64,
-    /// That day's releases.
+    /// The WMALL paid out for burnt tokens on `day`.
     #[serde(with = "Decimal")]
     pub released_today: u64,
 }
@@ -169,7 +174,8 @@ pub enum Progress {
     Open,
     /// A finalized block has the mint.
     Minted,
-    /// A finalized block past the deadline had no mint, and the sender has the WMALL again.
+    /// The tokens were still not minted in a finalized EVM block after the deadline, so the WMALL
+    /// was returned to the sender.
     Refunded,
 }
 
@@ -194,7 +200,7 @@ pub struct Outbound {
     pub progress: Progress,
 }
 
-/// Tokens that were burnt for an account.
+/// A burn of tokens on the EVM chain, for which an account on this ledger receives WMALL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "EvmBurn")]
 pub struct Burn {
@@ -331,18 +337,21 @@ pub struct Vault {
     pub address: EvmAddress,
     /// Its terms, as the gateway has stated them.
     pub quote: VaultQuote,
-    /// The first of the gateway's [payouts](crate::reserve::PAYOUTS) that the vault makes.
+    /// The number of the first of the gateway's [payouts](crate::reserve::PAYOUTS) that the vault
+    /// must pay. Those with lower numbers were recorded before the vault was opened.
     pub first_payout: u64,
 }
 
-/// A vault's terms, for wallets without an EVM node.
+/// A vault's stablecoin, price and minimum withdrawal. They are stored on the ledger so that
+/// wallets can read them without an EVM node.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 pub struct VaultQuote {
     /// The stablecoin.
     pub coin: EvmAddress,
-    /// The coins for one POINT, with `decimals` decimals.
+    /// The price of one POINT in the stablecoin, as a fixed-point number with `decimals` decimal
+    /// places.
     #[serde(with = "Decimal")]
     pub price: u64,
     /// The decimals of the price.

@@ -29,7 +29,8 @@ fn load_bridge(context: &Context<'_, '_>) -> Outcome<Bridge> {
     })
 }
 
-/// Changes the bridge, and then releases the burns that can be paid.
+/// Applies a change to the bridge's state, and then pays out WMALL for waiting token burns as far
+/// as the limits allow.
 pub(super) fn update_bridge(
     context: &mut Context<'_, '_>,
     change: impl FnOnce(&mut Context<'_, '_>, &mut Bridge) -> Outcome,
@@ -124,8 +125,8 @@ pub(super) fn close_transfer(
         return Ok(());
     }
 
-    // A refund restores the daily limit, or a small holder could exhaust it with transfers that
-    // expire.
+    // A refunded transfer no longer counts towards the daily limit. Otherwise a holder with little
+    // WMALL could use up the limit by repeatedly sending transfers that expire.
     if transfer.sent_ms / DAY_MS == bridge.day {
         bridge.sent_today = bridge.sent_today.saturating_sub(transfer.units);
     }

@@ -12,7 +12,8 @@ use crate::point::point_amount_part;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// Sells up to 8 kinds of points, and pays a bill. It fails after `until_ms`, when the till no longer waits.
+    /// Pays a bill, after selling up to 8 kinds of the sender's points to fund it. The action fails
+    /// after `until_ms`, the time at which the till stops waiting for the payment.
     Pay {
         bill: Bill,
         convert: Vec<Conversion>,

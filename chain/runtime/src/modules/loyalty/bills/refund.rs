@@ -19,10 +19,11 @@ use crate::{points, settlement};
 pub struct Refund {
     /// The goods that the buyer no longer pays for. A bill has none.
     pub lines: Vec<Units>,
-    /// The amount, in the unit of the payment, if it is not the price of the lines.
+    /// The amount to refund, in the asset that was paid. Defaults to the price of the goods in
+    /// `lines`.
     #[serde(with = "MaybeDecimal")]
     pub units: Option<u64>,
-    /// Whether the lines' units become available again.
+    /// Whether the refunded goods go back into the shop's available stock.
     pub restock: bool,
     /// An optional id from the sender, which makes the refund idempotent.
     pub reference: String,

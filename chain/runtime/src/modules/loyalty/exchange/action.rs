@@ -7,7 +7,10 @@ use crate::point::point_amount_part;
 /// The module's name, which is the topic of its events.
 pub(super) const NAME: &str = "exchange";
 
-/// An action of the exchange module. A trade's reference is optional, and a retry may have another limit.
+/// An action of the exchange module.
+///
+/// A trade's `reference` is an optional idempotency key. A retry with the same reference counts as
+/// a duplicate even if its price `limit` differs.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "ExchangeAction")]
@@ -21,7 +24,8 @@ pub enum Act {
         price: u64,
         valid_for_ms: u64,
     },
-    /// Chooses who pays for trades.
+    /// Chooses who bears the cost of trading the merchant's points: the merchant through a fee, or
+    /// the consumer through a spread.
     SetMode { merchant: AccountId, mode: FeeMode },
     /// Sells `units` of points for at least `limit` units of POINT.
     Sell {

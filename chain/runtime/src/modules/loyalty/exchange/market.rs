@@ -54,12 +54,13 @@ impl Market {
         Ok(found.map(|(program, rate)| Self::new(program, &rate, now_ms, fee_bps, spread_bps)))
     }
 
-    /// Returns `bps` ten-thousandths of the price.
+    /// Returns the current price multiplied by `bps / 10_000`.
     pub(crate) fn price(&self, bps: u64) -> Price {
         Price::new(self.price, self.program.decimals, bps)
     }
 
-    /// Like [`Self::price`], for whoever pays POINT for points.
+    /// Like [`Self::price`], but scales the price that buyers of the points pay, which includes any
+    /// announced rise.
     pub(crate) fn purchase_price(&self, bps: u64) -> Price {
         Price::new(self.purchase_price, self.program.decimals, bps)
     }
@@ -72,7 +73,8 @@ impl Market {
         self.purchase_price(BPS.saturating_add(self.spread_bps))
     }
 
-    /// Returns what a sale costs the merchant's deposit, with the fee.
+    /// Returns the price that the merchant's deposit pays when a customer sells points: the current
+    /// price plus the merchant's fee.
     pub(crate) fn price_with_merchant_fee(&self) -> Price {
         self.price(BPS.saturating_add(self.fee_bps))
     }

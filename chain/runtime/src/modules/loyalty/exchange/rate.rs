@@ -30,7 +30,8 @@ const MAX_RATE_CHANGES_PER_DAY: usize = 48;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FeeMode {
-    /// The merchant pays by volume, with each statement.
+    /// The merchant pays a fee on the traded volume, which is collected with each settlement
+    /// statement.
     Settled,
     /// The consumer sells below the rate, and buys above it.
     Spread,
@@ -57,7 +58,8 @@ pub struct Rate {
     pub mode: FeeMode,
     /// The price that was in force when the merchant last posted one.
     pub current: Posted,
-    /// The change that was posted then. It replaces `current` at its `from_ms`.
+    /// The price change that the merchant posted last, if any. It replaces `current` once its
+    /// `from_ms` is reached.
     pub next: Option<Posted>,
     /// The prices that were replaced within the last day. Each `until_ms` is the time of the
     /// replacement.
@@ -127,7 +129,8 @@ pub struct Price {
 }
 
 impl Price {
-    /// Returns `bps` ten-thousandths of a posted price, for points with these decimals.
+    /// Creates a price equal to the posted `price` multiplied by `bps / 10_000`. `decimals` is the
+    /// number of decimal places of the points.
     pub fn new(price: u64, decimals: u8, bps: u64) -> Self {
         let digits = decimals.saturating_add(PRICE_DECIMALS - POINT_DECIMALS);
         Self {

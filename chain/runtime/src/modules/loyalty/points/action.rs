@@ -36,7 +36,8 @@ pub enum Act {
         member: MemberId,
         account: AccountId,
     },
-    /// A customer accepts an offer, or collects the balance of a number that is already linked.
+    /// A customer accepts the merchant's offer to link a member number to its wallet. If the number
+    /// is already linked, this only moves the number's points to the wallet.
     AcceptLink { merchant: AccountId },
     /// A customer moves points from a wallet back to its member number. The reference is optional.
     Return {

@@ -124,7 +124,8 @@ fn take_from_sale(
     Ok((sale.customer, units))
 }
 
-/// Applies a change, and returns its customer and its units.
+/// Applies an award, reversal, deduction or redemption. Returns the customer concerned and the
+/// amount of points.
 pub(super) fn apply_change(
     context: &mut Context<'_, '_>,
     program: &mut Program,
@@ -340,7 +341,8 @@ fn is_retry_under_other_secret(
         && crate::payments::content_hash(&change) == first.content
 }
 
-/// Issues what is left of a pending award.
+/// Issues the points of an award whose pending period has ended, less any that were reversed in the
+/// meantime.
 pub(super) fn release_pending_award(context: &mut Context<'_, '_>, sale: &SaleKey) -> Outcome {
     if members::require_member(context, &sale.0)?
         .check_not_frozen(context)

@@ -8,7 +8,8 @@ use super::state::{
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
 
-/// Offers a member number to a wallet. Only the latest offer of a number can be accepted.
+/// Records the merchant's offer to link a loyalty member number to a wallet. The offer replaces any
+/// earlier offer for the same number.
 pub(super) fn offer_link(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -41,7 +42,8 @@ pub(super) fn offer_link(
     members::charge_daily_limit(context, merchant, balance)
 }
 
-/// Accepts the offer to the sender, if there is one, and moves the balance of the linked number to the sender.
+/// Links the sender's wallet to the member number that the merchant has offered, if there is an
+/// offer. Then moves the points on the linked number's card to the wallet.
 pub(super) fn accept_link(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
     let mut program = load_program(context, merchant)?;
     let account = context.sender;

@@ -1,4 +1,5 @@
-//! The points of a wallet that are pending, or under its linked member numbers.
+//! Lists a customer's points that are not in its wallet yet: pending awards, and the balances of
+//! its linked member numbers.
 
 use super::Points;
 use super::state::CUSTODY_ACCOUNT;

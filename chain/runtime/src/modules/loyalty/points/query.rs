@@ -16,7 +16,7 @@ pub(crate) enum Query {
     Programs { from: u32 },
     /// A customer's debt, and the balance and link of a member number.
     Card { asset: AssetId, customer: Customer },
-    /// The first use of a merchant's reference.
+    /// The record of the entry that a merchant made under this reference (its idempotency key).
     Entry {
         merchant: AccountId,
         reference: String,

@@ -45,7 +45,7 @@ pub struct Program {
     /// Identifies the secret with which the merchant hashes its member numbers.
     #[serde(with = "Hexadecimal")]
     pub fingerprint: [u8; 32],
-    /// The units under all member numbers.
+    /// The total points that customers hold on the cards of member numbers, rather than in wallets.
     #[serde(with = "Decimal")]
     pub held: u64,
     /// The debts of all customers.
@@ -101,7 +101,7 @@ impl Customer {
     Default, Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 pub struct Card {
-    /// The units under the member number.
+    /// The points on this card, in their smallest unit.
     #[serde(with = "Decimal")]
     pub balance: u64,
     /// The units that reversals could not take back. Later awards repay this debt first.
@@ -211,7 +211,8 @@ impl Entry {
     }
 }
 
-/// The first use of a merchant's reference.
+/// The record of the entry that first used one of a merchant's references. It is kept to detect
+/// retries, and to reverse awards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "RecordedEntry")]
 pub struct Recorded {
@@ -238,7 +239,8 @@ pub struct Recorded {
 pub enum Event {
     /// A merchant created its points.
     Created { merchant: AccountId, asset: AssetId },
-    /// The next entry of the action moved `units`, and left the customer with `debt`.
+    /// An entry was applied: it changed the customer's points by `units`, and the customer now owes
+    /// `debt` points. The events follow the order of the action's entries.
     Recorded {
         asset: AssetId,
         customer: Customer,
@@ -247,7 +249,8 @@ pub enum Event {
         #[serde(with = "Decimal")]
         debt: u64,
     },
-    /// The next entry of the action had no effect, because `transaction` had already recorded it.
+    /// An entry was skipped as a duplicate, because the earlier `transaction` had already recorded
+    /// it.
     Repeated {
         transaction: TransactionId,
         height: u64,
@@ -278,7 +281,8 @@ pub(crate) const PROGRAM_TOTALS: Table<AccountId, ProgramTotals> =
 /// The time at which each pending award is issued, by merchant and reference.
 pub(super) const AWARD_RELEASE_TIMES: Table<(AccountId, String), u64> =
     Table::new(POINTS_MODULE, "pending");
-/// The pending units of each customer, at the position of its card.
+/// The points that each customer has been awarded but not yet issued, under the same key as the
+/// customer's card.
 pub const PENDING_UNITS: Table<Position, u64> = Table::new(POINTS_MODULE, "pending-units");
 /// Maps a member number's old id to its new id, after the merchant has replaced the secret with
 /// which it hashes member numbers.
@@ -309,7 +313,8 @@ pub(crate) struct ProgramTotals {
     pub(crate) pending: u64,
     /// The latest time for which the release of an award has been scheduled.
     pub(crate) last_release_ms: u64,
-    /// The units that awards have issued, and that reversals and redemptions have burnt. The sums wrap around.
+    /// The running total of points issued by awards. The next two fields count the points burnt by
+    /// reversals and by redemptions. All three wrap around on overflow.
     pub(crate) awarded: u64,
     pub(crate) reversed: u64,
     pub(crate) redeemed: u64,
@@ -329,7 +334,8 @@ impl ProgramTotals {
     }
 }
 
-/// The sums over the member numbers of each asset; see [`MemberTotals::position`].
+/// For each points asset, the total debts, pending awards and wallet links of its member numbers.
+/// See [`MemberTotals::position`] for the key.
 pub const MEMBER_TOTALS: Table<Position, MemberTotals> = Table::new(POINTS_MODULE, "member-totals");
 
 /// Totals over a merchant's member numbers, other than balances. Debts and links from before

@@ -1,4 +1,5 @@
-//! Moves a sale from a voucher to the wallet that has scanned it, so that a later refund reaches that wallet.
+//! Lets a wallet claim the points that a sale awarded to a voucher on a receipt. The sale is
+//! reassigned to the wallet, so that a later refund takes the points back from there.
 
 use super::error::Error;
 use super::pending::{self, SaleKey};
@@ -24,7 +25,8 @@ pub(super) fn claim(
     )?;
 
     let [from, to] = [voucher, wallet].map(Customer::Account);
-    // The content hash covers the original customer, so a sale moves only once.
+    // The stored hash includes the customer to whom the sale was first awarded. Only that voucher
+    // can match it, so a claimed sale cannot be passed on again.
     let content = content_hash(&Change::Award {
         customer: from,
         units: awarded,

@@ -76,16 +76,19 @@ pub enum Act {
         #[serde(with = "Decimal")]
         units: u64,
     },
-    /// Sells the basket's points of a merchant in default against its deposit, and burns the POINT. Anyone may send this.
+    /// Sells a defaulted merchant's points out of the reserve's basket. The merchant's deposit pays
+    /// for them, and that POINT is burnt. Anyone may send this action.
     Liquidate { merchant: AccountId },
-    /// Burns up to `units` of the sender's POINT, to cover what was minted against a merchant in default.
+    /// The sender absorbs the loss from a merchant's default. Up to `units` of the sender's POINT
+    /// are burnt, in place of the POINT that was minted against that merchant's points.
     WriteOff {
         merchant: AccountId,
         #[serde(with = "Decimal")]
         units: u64,
         reference: String,
     },
-    /// The new key of a frozen holder cancels an open withdrawal, which returns its amount and fee.
+    /// A holder whose account is frozen cancels an open withdrawal, signing with its new key. The
+    /// amount and the fee return to the holder.
     Cancel {
         gateway: AccountId,
         #[serde(with = "Decimal")]

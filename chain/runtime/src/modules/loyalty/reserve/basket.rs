@@ -245,8 +245,8 @@ fn load_defaulted_listing(
     load_listing(context, merchant, false)
 }
 
-/// Burns POINT against a listing. Once no minted POINT remains, deletes the listing and burns its
-/// points.
+/// Burns up to `units` of the payer's POINT, and deducts them from the POINT minted against a
+/// basket listing. If none remains, deletes the listing and burns its deposited points.
 fn burn_minted(
     context: &mut Context<'_, '_>,
     mut listing: Listing,
@@ -281,7 +281,7 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
         .min(needed)
         .min(listing.points);
 
-    // The basket is the seller.
+    // A sale takes the points from the sender, so make the basket's account the sender.
     let pot = context.pot(BASKET_ACCOUNT);
     context.sender = pot;
     let proceeds = market.sell_without_event(context, units)?.point;

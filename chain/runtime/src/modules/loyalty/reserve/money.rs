@@ -50,7 +50,7 @@ pub struct Gateway {
     /// Deposits that it has attested, less withdrawals that it has paid.
     #[serde(with = "Decimal")]
     pub attested: u64,
-    /// The part of `attested` that open withdrawals claim.
+    /// The part of `attested` that is reserved for withdrawals that are not paid yet.
     #[serde(with = "Decimal")]
     pub pending: u64,
     /// The day of its last deposit, counted from the Unix epoch.

@@ -22,7 +22,8 @@ pub struct Backing {
     /// The units that gateways have attested.
     #[serde(with = "Decimal")]
     pub money: u64,
-    /// The units that are outstanding against the basket.
+    /// The POINT that was minted against merchants' points in the basket, and has not been burnt
+    /// since.
     #[serde(with = "Decimal")]
     pub minted: u64,
     /// The first 256 gateways.
@@ -56,13 +57,14 @@ pub(crate) enum Query {
         redeem: bool,
         at_ms: u64,
     },
-    /// Whether a withdrawal from protocol 4 on is neither open nor paid.
+    /// Whether a withdrawal's POINT went back to its holder, meaning that it is neither open nor
+    /// paid. The answer is reliable only for withdrawals from protocol 4 on.
     IsReturned {
         gateway: AccountId,
         #[serde(with = "Decimal")]
         withdrawal: u64,
     },
-    /// The gateways that have money behind POINT, and cannot pay withdrawals.
+    /// The gateways that hold money backing POINT, but cannot pay withdrawals.
     Unreachable,
 }
 

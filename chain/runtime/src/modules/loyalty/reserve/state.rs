@@ -16,7 +16,7 @@ pub struct Listing {
     pub merchant: AccountId,
     /// Its points.
     pub asset: AssetId,
-    /// Maximum units of POINT that can be outstanding against the points.
+    /// The most POINT that may be minted against this merchant's points at any one time.
     #[serde(with = "Decimal")]
     pub ceiling: u64,
     /// The share of the points' value for which no POINT is minted, in basis points.
@@ -24,7 +24,7 @@ pub struct Listing {
     /// The units of points that are deposited.
     #[serde(with = "Decimal")]
     pub points: u64,
-    /// The units of POINT that are outstanding against the points.
+    /// The POINT that was minted against the deposited points, and has not been burnt since.
     #[serde(with = "Decimal")]
     pub minted: u64,
 }

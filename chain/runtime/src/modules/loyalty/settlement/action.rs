@@ -10,14 +10,16 @@ use crate::point::point_amount_part;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// Pays from the sender's account into a merchant's deposit. The first payment must cover the requirement.
+    /// Pays from the sender's account into a merchant's deposit. The payment that opens the deposit
+    /// must be at least its required balance.
     Deposit {
         merchant: AccountId,
         #[serde(with = "Decimal")]
         units: u64,
         reference: String,
     },
-    /// Pays from the excess of a deposit to its merchant.
+    /// Pays POINT from a deposit back to its merchant. Only the part above what the deposit must
+    /// keep can be withdrawn.
     Withdraw {
         merchant: AccountId,
         #[serde(with = "Decimal")]

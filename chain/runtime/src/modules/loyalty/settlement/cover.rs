@@ -133,7 +133,8 @@ pub(crate) fn move_cover(
     })
 }
 
-/// Reports that the sender has bought points from the basket.
+/// Tells the settlement module that the sender has bought `points` from the reserve's basket for
+/// `paid` units of POINT, so that part of the merchant's deposit is reserved for buying them back.
 pub(crate) fn add_cover(
     context: &mut Context<'_, '_>,
     merchant: AccountId,

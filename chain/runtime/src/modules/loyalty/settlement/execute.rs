@@ -86,7 +86,8 @@ pub(crate) fn check_good_standing(context: &Context<'_, '_>, merchant: &Member) 
     .map_or(Ok(()), |code| Err(Failure::of(code)))
 }
 
-/// Whether the deposit has no shortfall, and covers the merchant's points.
+/// Whether the merchant's deposit has no recorded shortfall, and holds the POINT required to back
+/// its outstanding points. Also true if the merchant has no deposit.
 pub(crate) fn is_deposit_sufficient(
     state: &impl StateSource,
     merchant: &Member,

@@ -14,7 +14,8 @@ use crate::modules::prelude::*;
 use crate::points::{PROGRAM_TOTALS, PROGRAMS, ProgramTotals};
 use crate::reserve::{BASKET, basket_account};
 
-/// The liability at the end of each closed statement, at the statement's position.
+/// What a merchant owed for its points at the end of each closed statement, under the same key as
+/// the statement.
 pub const LIABILITIES: Table<Position, Liability> = Table::new(SETTLEMENT_MODULE, "liabilities");
 /// Each merchant's record of bought and sold points.
 const LIABILITY_BOOKS: Table<AccountId, LiabilityBook> = Table::new(SETTLEMENT_MODULE, "books");
@@ -65,12 +66,14 @@ impl Lot {
 struct LiabilityBook {
     /// The sum of the merchant's entries in [`BOUGHT_POINTS`].
     covered: Lot,
-    /// The net POINT paid for points before protocol 4, less what was sold and redeemed since. Its buyers are unknown.
+    /// The net POINT that customers paid for points before protocol 4, when purchases were not
+    /// tracked per buyer. It decreases as points are sold back or redeemed.
     inherited: u64,
     /// The units traded in the open period.
     bought: u64,
     sold: u64,
-    /// The supply and the totals of the points module at the start of that period.
+    /// The supply of the merchant's points when the current statement period began. `totals` holds
+    /// the points module's running totals from the same moment.
     opening: Option<u64>,
     totals: ProgramTotals,
 }
@@ -113,7 +116,8 @@ impl LiabilityBook {
     }
 }
 
-/// A merchant's points during one statement. Quantities are in the smallest unit of the points.
+/// How a merchant's outstanding points changed during one statement period, and what they are
+/// worth. Quantities are in the smallest unit of the points.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
@@ -149,12 +153,13 @@ pub struct Liability {
     /// The value of the outstanding and pending points at the merchant's rate, in units of POINT.
     #[serde(with = "Decimal")]
     pub value: u64,
-    /// The part that the deposit must cover, with the fee on selling it, in units of POINT.
+    /// The POINT that the deposit must hold to back the points. It includes the fee that the
+    /// merchant pays if they are sold back.
     #[serde(with = "Decimal")]
     pub cover: u64,
     /// How long new awards stay pending, in seconds.
     pub pending_s: u32,
-    /// The end of the claim period, if the merchant has left.
+    /// If the merchant has left, the time until which holders can still sell their points back.
     pub claim_until_ms: Option<u64>,
 }
 
@@ -175,7 +180,8 @@ impl Liability {
     }
 }
 
-/// Returns the end of the claim period, if the merchant has left.
+/// Returns the time until which holders can still sell back the points of a merchant that has left,
+/// or `None` if it has not left.
 fn claim_until_ms(state: &impl StateSource, merchant: &AccountId) -> Read<Option<u64>> {
     let Some(left_ms) = state.entry(&DEPARTURE_TIMES_MS, merchant)? else {
         return Ok(None);
@@ -201,7 +207,7 @@ pub(crate) fn has_claim_period_ended(
     Ok(claim_until_ms(state, merchant)?.is_some_and(|until_ms| until_ms <= now_ms))
 }
 
-/// Returns the liability of the open statement.
+/// Returns what the merchant owes for its points in the current statement period.
 pub(super) fn liability(
     state: &impl StateSource,
     merchant: &AccountId,
@@ -210,7 +216,8 @@ pub(super) fn liability(
     liability_with_claim_deadline(state, merchant, now_ms, claim_until_ms)
 }
 
-/// Returns what the deposit must cover if the merchant leaves now, or has left.
+/// Returns the POINT that the deposit must hold to back the merchant's points, assuming that the
+/// merchant leaves now if it has not left already.
 pub(super) fn cover_on_leaving(
     state: &impl StateSource,
     merchant: &AccountId,
@@ -247,7 +254,8 @@ fn liability_with_claim_deadline<S: StateSource>(
 
     let closing = state.supply(program.asset)?;
     let accounted = sum([closing, redeemed, sold, reversed]);
-    // The first period under protocol 4 may have begun before the movements were counted.
+    // A period that began before the upgrade to protocol 4 has no recorded opening supply. Derive
+    // it from the other figures.
     let opening = opening.unwrap_or(accounted.saturating_sub(sum([awarded, bought])) as u64);
     let burnt = sum([opening, awarded, bought]).saturating_sub(accounted) as u64;
 
@@ -351,8 +359,11 @@ pub(crate) fn unreserved_deposit(
     })
 }
 
-/// Returns the purchase price of `points`, if the rate has risen and the deposit cannot pay the current `value`.
-/// Applies only if the sender bought all of these points.
+/// Returns the price that the sender originally paid for `points`, if selling them back must yield
+/// that price instead of their current `value`.
+///
+/// This happens when the rate has risen, and the merchant's deposit cannot pay the increase. It
+/// applies only if the sender bought all of these points.
 pub(crate) fn fallback_refund(
     context: &Context<'_, '_>,
     market: &Market,
@@ -448,8 +459,9 @@ fn update_bought_points(
     Ok(())
 }
 
-/// Removes the cover of up to `points` from `from`, and adds it to `to` if there is a recipient.
-/// Returns the removed lot.
+/// Moves up to `points` from the record of points that `from` has bought to the record of `to`. The
+/// POINT reserved for them in the deposit moves along, or is released if `to` is `None`. Returns
+/// the points moved and their purchase price.
 pub(super) fn transfer_cover(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,

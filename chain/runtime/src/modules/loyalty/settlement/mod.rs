@@ -206,7 +206,8 @@ impl Module for Settlement {
         let mut deposit = load_deposit(context, &merchant)?;
         book_and_transfer(context, &mut deposit.open, kind, units, &sender)?;
 
-        // Fractions of a unit of fee carry over to the next posting.
+        // Only whole units of the fee are charged. The fraction that remains is stored, and added
+        // to the next fee.
         let accrued = u128::from(units)
             .saturating_mul(fee_bps.into())
             .saturating_add(deposit.fee_remainder.into());

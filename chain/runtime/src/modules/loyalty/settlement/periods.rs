@@ -67,7 +67,8 @@ pub(super) fn save_deposit(context: &mut Context<'_, '_>, merchant: &Member, mut
     context.put(&DEPOSITS, &at, &deposit);
 }
 
-/// Books a movement, and transfers it between the deposit and `account`.
+/// Transfers POINT between the deposit and `account`, and adds the transfer to the period's
+/// statement. `kind` determines the direction.
 pub(super) fn book_and_transfer(
     context: &mut Context<'_, '_>,
     period: &mut Period,
@@ -247,8 +248,8 @@ pub(super) fn schedule_payment(
     );
 }
 
-/// Pays a statement. Its fee, less any refund, becomes platform income, and its net goes to the
-/// merchant.
+/// Pays out a closed statement. The period's fee, less any part that an arbiter refunded, becomes
+/// platform income. The period's net earnings go to the merchant.
 pub(super) fn pay_statement(
     context: &mut Context<'_, '_>,
     merchant: &Member,

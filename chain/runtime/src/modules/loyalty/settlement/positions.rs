@@ -1,4 +1,4 @@
-//! A merchant's deposit, and the points that it does not cover.
+//! Lists a merchant's deposit, and its debt for outstanding points that the deposit does not back.
 
 use super::Settlement;
 use super::liability::{cover_on_leaving, liability};

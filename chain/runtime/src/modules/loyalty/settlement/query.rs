@@ -35,7 +35,8 @@ pub(crate) enum Query {
     Disputes,
     /// The lines that a shop's closed orders will add to the open statement.
     Sales(AccountId),
-    /// A merchant's points in the open statement, and their cover at a time. It is null before protocol 4.
+    /// A merchant's outstanding points in the current statement period, and the POINT that its
+    /// deposit must hold for them at the given time. Null before protocol 4.
     Liability { merchant: AccountId, at_ms: u64 },
     /// Like `liability`, but readable by anyone, with the movements set to 0.
     Cover { merchant: AccountId, at_ms: u64 },
@@ -68,7 +69,7 @@ impl ModuleQuery for Query {
     }
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
-        // No member has the id 0.
+        // Map an unknown merchant to the id 0. No member has that id, so lookups find nothing.
         let id = |merchant: &AccountId| {
             Ok::<_, StateError>(state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id))
         };

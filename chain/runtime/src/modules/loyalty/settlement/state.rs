@@ -9,7 +9,8 @@ pub const DEPOSITS: Table<Position, Deposit> = Table::new(SETTLEMENT_MODULE, "de
 pub const STATEMENTS: Table<Position, Statement> = Table::new(SETTLEMENT_MODULE, "statements");
 /// The statements that wait for an arbiter, at their positions in [`STATEMENTS`].
 pub(super) const DISPUTES: Table<Position, ()> = Table::new(SETTLEMENT_MODULE, "disputes");
-/// The name of each merchant with a shortfall, and the time by which it must be covered, by member id.
+/// The merchants whose deposit is below its required balance, by member id. Each value is the
+/// merchant's name and its deadline for topping up.
 pub(super) const SHORTFALLS: Table<Position, (String, u64)> =
     Table::new(SETTLEMENT_MODULE, "shortfalls");
 /// Whether each of a member's last twelve periods closed with a shortfall, newest first. Needs protocol 4.
@@ -38,7 +39,7 @@ pub enum LineKind {
     Deposit,
     /// The merchant withdrew an excess.
     Withdrawal,
-    /// The net of an earlier statement was paid out.
+    /// The net earnings of an earlier statement were paid out to the merchant.
     Payout,
     /// An arbiter refunded the fee of an earlier statement.
     Refund,
@@ -64,13 +65,13 @@ impl LineKind {
         )
     }
 
-    /// Whether lines of this kind count towards the statement's net.
+    /// Whether lines of this kind count towards the merchant's net earnings for the period.
     pub fn is_net(self) -> bool {
         matches!(self, Self::PointsSold | Self::PointsBought | Self::Fee)
     }
 }
 
-/// The sum of a period's movements of one kind.
+/// One line of a statement: the total of one kind of credit or debit to the deposit in a period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SettlementLine")]
 pub struct Line {
@@ -94,7 +95,8 @@ impl Line {
     }
 }
 
-/// The movements of a merchant's deposit in one period. It never changes once it is closed.
+/// The credits and debits of a merchant's deposit in one settlement period. A closed period never
+/// changes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SettlementPeriod")]
 pub struct Period {
@@ -188,7 +190,7 @@ pub struct Deposit {
     /// The balance that the merchant must have at the end of a period.
     #[serde(with = "Decimal")]
     pub required: u64,
-    /// The time by which a shortfall must be covered, if there is one.
+    /// If the deposit is below its required balance, the deadline for topping it up.
     pub cover_by_ms: Option<u64>,
     /// The net earnings of the closed statements that are not paid out yet. The merchant cannot
     /// withdraw this part of the deposit.
@@ -196,7 +198,8 @@ pub struct Deposit {
     pub withheld: u64,
     /// The POINT paid for sold points in the last three periods, oldest first.
     pub volumes: [Volume; 3],
-    /// The fee that has accrued below one unit, in ten-thousandths of a unit.
+    /// The fraction of a unit of POINT that was left over when fees were rounded down, in
+    /// ten-thousandths of a unit. It is added to the next fee.
     pub fee_remainder: u64,
     /// The current period.
     pub open: Period,
@@ -237,7 +240,7 @@ pub struct Ruling {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SettlementStatement")]
 pub struct Statement {
-    /// The movements.
+    /// The closed period, with its credits and debits.
     pub period: Period,
     /// See [`Period::hash`].
     #[serde(with = "Hexadecimal")]

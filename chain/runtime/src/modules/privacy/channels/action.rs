@@ -8,7 +8,8 @@ use crate::modules::prelude::*;
 /// The module's name, which is the topic of its events.
 pub(super) const NAME: &str = "channels";
 
-/// What a chain exchanges with a peer.
+/// This chain's role in a bridge: it either locks its own asset, or issues vouchers for the peer
+/// chain's asset.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
@@ -17,7 +18,8 @@ pub enum Side {
     Lock { asset: AssetId },
     /// This chain issues vouchers, as a new asset.
     Vouchers { symbol: String, decimals: u8 },
-    /// Like `Vouchers`, but only for transfers that lock the peer's asset `of`. Both chains need protocol 4.
+    /// Like `Vouchers`, but the vouchers stand for one specific asset of the peer chain, `of`. Only
+    /// transfers that lock that asset are accepted. Both chains need protocol 4.
     BoundVouchers {
         of: AssetId,
         symbol: String,
@@ -33,7 +35,8 @@ pub enum Side {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// As the council, trusts the `validators` of an `epoch` of the chain `peer`.
+    /// The council connects the chain `peer`. This chain then trusts `validators` as the peer's
+    /// validator set in `epoch`.
     Connect {
         #[serde(with = "Hexadecimal")]
         peer: [u8; 32],

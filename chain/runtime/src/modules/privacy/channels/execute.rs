@@ -97,8 +97,9 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
         }
     }
 
-    // A proof of absence reveals a neighbouring entry. These two dummy entries ensure that the
-    // neighbour is never from another table.
+    // Add two dummy entries to `CLAIMED`. A proof that a transfer is unclaimed reveals a
+    // neighbouring entry of the state trie, and these ensure that the neighbour is never from
+    // another table.
     (0..2).for_each(|id| context.put(&CLAIMED, &(context.chain.0.0, id), &()));
     peer_ids.push(peer.chain);
     if context.is_active(Rule::BridgeLinks) {
@@ -291,7 +292,8 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
     let peer = load_peer(context, &transfer.peer)?;
     let event = match verify_claim_status(context, &peer, id, proof)? {
         (true, _) => Event::Delivered(transfer),
-        // Block times never decrease, so no later block of the peer can claim the transfer.
+        // The transfer was still unclaimed after its deadline. Block times never decrease, so the
+        // peer can no longer pay it out, and a refund is safe.
         (false, time) if time > transfer.deadline_ms => {
             pay(context, peer, &transfer.from, transfer.units)?;
             Event::Refunded(transfer)

@@ -57,9 +57,11 @@ pub struct Transfer {
     pub deadline_ms: u64,
 }
 
-/// The link of each bridge, under every id that its peer has had. A bridge from before protocol 4 may have none.
+/// The identity and status of each bridge, stored under every chain id that its peer has had. A
+/// bridge connected before protocol 4 may have no entry.
 pub const LINKS: Table<[u8; 32], Link> = Table::new(CHANNELS_MODULE, "links");
-/// The entries of [`OUTBOX`] that lock an asset, with that asset. Needs protocol 4.
+/// A copy of each transfer in [`OUTBOX`] that locks an asset, together with the asset's id, so that
+/// the peer can verify which asset was locked. Needs protocol 4.
 pub const BOUND_OUTBOX: Table<Position, (Transfer, AssetId)> =
     Table::new(CHANNELS_MODULE, "bound-outbox");
 
@@ -84,7 +86,8 @@ pub struct Link {
 }
 
 impl Link {
-    /// Returns the link of a bridge that has no entry.
+    /// Creates the default link between two chains, which applies to a bridge without an entry in
+    /// `LINKS`.
     pub fn new(own: [u8; 32], peer: [u8; 32]) -> Self {
         Self {
             peer,

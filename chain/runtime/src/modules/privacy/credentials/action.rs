@@ -22,7 +22,8 @@ pub(super) const NAME: &str = "credentials";
 pub enum Act {
     /// Makes the sender an issuer.
     Found(Issuer),
-    /// Commits the sender to a secret, for all its credentials from `issuer`.
+    /// Applies for credentials from `issuer`. The request commits the sender to one secret, which
+    /// all its credentials from this issuer use.
     Apply {
         issuer: AccountId,
         #[serde(with = "Base64")]
@@ -41,7 +42,8 @@ pub enum Act {
     /// Proves a credential, and lets the sending account act for the holder's pseudonym until the
     /// week ends. Such an account is called a session.
     Enrol(Enrol),
-    /// As a session, pays the purpose's owner under the pseudonym.
+    /// Pays the purpose's owner under a pseudonym. The sender must be the account that is enrolled
+    /// for that pseudonym.
     Pay {
         purpose: PurposeId,
         asset: AssetId,
@@ -49,7 +51,8 @@ pub enum Act {
         units: u64,
         reference: String,
     },
-    /// As a session, casts the pseudonym's only vote, for the `option` with this index.
+    /// Casts a pseudonym's only vote, for the `option` with this index. The sender must be the
+    /// account that is enrolled for that pseudonym.
     Vote { purpose: PurposeId, option: u8 },
     /// Returns what is left of the budget of one of the sender's purposes. The purpose stays open.
     ReturnBudget { name: String },

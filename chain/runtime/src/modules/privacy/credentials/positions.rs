@@ -1,4 +1,5 @@
-//! The budgets of purposes.
+//! Lists the unspent budgets that the owners of credential purposes have set aside for paying newly
+//! enrolled pseudonyms.
 
 use super::Credentials;
 use super::purposes::BUDGETS_ACCOUNT;

@@ -14,7 +14,8 @@ pub(super) const PLAIN_CERTIFICATES: Table<
     (AccountId, Vec<u8>, AccountId),
     Vec<WeeklyCertificate>,
 > = Table::new(CREDENTIALS_MODULE, "plain");
-/// The purposes.
+/// The purposes: contexts, such as a shop or a poll, in which each credential holder has one
+/// pseudonym.
 pub const PURPOSES: Table<PurposeId, Purpose> = Table::new(CREDENTIALS_MODULE, "purposes");
 /// The pseudonym that an account has enrolled for a purpose.
 pub(super) const SESSIONS: Table<(PurposeId, AccountId), Vec<u8>> =
@@ -45,7 +46,8 @@ pub fn header(chain: &[u8; 32], issuer: &AccountId) -> Vec<u8> {
     encode(&("wmall 2026 credential v1", chain, issuer))
 }
 
-/// Returns the messages of a credential: its week, and its attributes' values, of which some may be hidden.
+/// Returns the messages that a credential's BBS signature covers: the week number, followed by the
+/// attribute values. A hidden value is `None`.
 pub fn messages<'a>(
     week: u64,
     values: impl Iterator<Item = Option<&'a String>>,

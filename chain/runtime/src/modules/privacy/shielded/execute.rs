@@ -12,9 +12,9 @@ use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::private::READERS;
 
-/// Work of adding one commitment.
+/// The execution cost charged for adding one Pedersen commitment to a sum.
 const COMMITMENT_WORK: u64 = 1024;
-/// Work of comparing the sums of the inputs and the outputs.
+/// The execution cost charged for checking that the input and output commitments balance.
 const BALANCE_CHECK_WORK: u64 = 8192;
 
 pub(super) fn enable_hidden_amounts(
@@ -40,8 +40,8 @@ pub(super) fn enable_hidden_amounts(
     let (total, previous_auditor) = context
         .get(&POOLS, &at)
         .map_or((0, None), |pool| (pool.total, pool.auditor));
-    // An auditor can freeze every note by refusing to sign, which the holders of an unfreezable
-    // asset have not agreed to.
+    // An auditor must co-sign every action, so it can freeze all notes by refusing to sign. The
+    // holders have accepted that risk only if the asset's terms allow freezing.
     let may_freeze = context
         .get(&ASSET_TERMS, &asset)
         .is_some_and(|terms| terms.freezable);

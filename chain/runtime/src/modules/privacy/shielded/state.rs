@@ -39,10 +39,11 @@ pub struct Output {
     /// The commitment to its amount.
     #[serde(with = "Hexadecimal")]
     pub commitment: [u8; 32],
-    /// The opening, encrypted to the owner's reader key.
+    /// The amount and the seed that open the commitment, encrypted to the owner's reader key.
     #[serde(with = "Base64")]
     pub for_owner: Vec<u8>,
-    /// The opening, encrypted to the auditor's reader key. Empty without an auditor.
+    /// The amount and the seed that open the commitment, encrypted to the auditor's reader key.
+    /// Empty if the asset has no auditor.
     #[serde(with = "Base64")]
     pub for_auditor: Vec<u8>,
 }

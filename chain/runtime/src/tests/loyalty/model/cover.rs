@@ -61,8 +61,8 @@ impl Model {
         (self.shops[&merchant].deposit - self.reserved(merchant)).max(0)
     }
 
-    /// Returns the cover that the deposit must keep: full cover for bought points and the basket,
-    /// and a tenth for other points.
+    /// Returns the POINT that the merchant's deposit must hold: the full value of the points that
+    /// were bought or are in the reserve's basket, plus 10% of the value of all other points.
     pub(super) fn cover(&self, merchant: u8) -> i64 {
         let shop = &self.shops[&merchant];
         let (_, price, _) = shop
@@ -134,7 +134,8 @@ impl Model {
         self.add_lot(merchant, to, lot);
     }
 
-    /// Covers points from the basket, as far as the unreserved part of the deposit allows.
+    /// Reserves part of the merchant's deposit for points that were bought from the reserve's
+    /// basket. At most the deposit's still unreserved part is set aside.
     pub(super) fn adopt_lot(&mut self, merchant: u8, who: u8, lot: Lot) {
         if let needed @ 1.. = self.with_fee(merchant, lot.paid) {
             let points = lot.points * self.unreserved(merchant).min(needed) / needed;

@@ -16,7 +16,8 @@ const HALF_LIFE: u64 = 3 * HOUR;
 #[derive(Clone, Default)]
 struct ModelOrder {
     buyer: u8,
-    /// 0 placed, 1 accepted, 2 shipped, 3 received, 4 returning, 5 disputed, 6 finished.
+    /// The order's state: 0 is placed, 1 accepted, 2 shipped, 3 received, 4 returning, 5 disputed
+    /// and 6 finished.
     stage: u8,
     prices: [i64; 2],
     places: [usize; 2],
