@@ -1,5 +1,8 @@
-//! `BENCH=accounts` grows a chain of four validators to `WMALL_ACCOUNTS` accounts, ten million by default. It compares
-//! transfers at a tenth of that size and at the end, audits the chain, and wipes a validator.
+//! `BENCH=accounts` grows a chain of four validators to `WMALL_ACCOUNTS` accounts, ten million by
+//! default.
+//!
+//! It measures the transfer rate when a tenth of the accounts exist, and again when all do. It then
+//! audits the chain, deletes one validator's data and measures that validator's recovery.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -18,7 +21,8 @@ use crate::report::Report;
 use crate::transfers::{funded_accounts, payment};
 use crate::{RUNS, env_or, median, memory, mib};
 
-/// Transactions in one step of the growth, which creates about a quarter of a million accounts.
+/// Number of transactions submitted in each step of creating the accounts. One step creates about a
+/// quarter of a million accounts.
 const TRANSACTIONS_PER_STEP: usize = 992;
 const TRANSFERS: usize = 4 * ACCOUNTS;
 

@@ -14,8 +14,8 @@ use wmall_proto::status::ClusterStatus;
 use crate::large::GeneratedReader;
 use crate::report::CallStats;
 
-/// Number of 1 GiB files. With a further third of a GiB, three replicas make 10 GiB: 2 GiB on each of five
-/// nodes.
+/// Number of 1 GiB files to store. The benchmark stores another third of a GiB, so with three
+/// replicas the cluster holds 10 GiB, or 2 GiB on each of its five data nodes.
 const FILES: u64 = 3;
 const LARGE_FILE_BYTES: u64 = 1 << 30;
 /// Duration of each measurement of gets.

@@ -19,7 +19,7 @@ use crate::search::{listing, terms};
 
 const ACCOUNTS: usize = 1600;
 const CONNECTIONS: usize = 16;
-/// Transactions of each account in one measurement of transfers.
+/// Number of transactions that each account sends during one measurement of the transfer rate.
 const ROUNDS: usize = 15;
 const ORDERS: usize = 100_000;
 /// Seconds after which an unaccepted order expires. Must be longer than it takes to place all
@@ -124,7 +124,8 @@ impl FundedDevnet {
         Ok(())
     }
 
-    /// Sends `rounds` transactions from each account, and returns their rate. `make` gets a payee and the nonce.
+    /// Sends `rounds` transactions from each account, and returns the transactions per second.
+    /// `make` builds each transaction's body from a payee and the nonce.
     pub(crate) async fn send(
         &mut self,
         rounds: usize,
@@ -188,8 +189,8 @@ impl FundedDevnet {
         .await
     }
 
-    /// Returns the rate of payments. Each payment adds a reference to the state, and so uses a unit
-    /// of an allowance.
+    /// Returns the payments per second. Each payment stores its reference in the ledger's state, so
+    /// it uses one unit of an allowance, the quota for adding state.
     async fn payment_rate(&mut self) -> Result<f64> {
         let note = |nonce: u64| payments::Note {
             memo: String::new(),
@@ -332,7 +333,8 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
         FundedDevnet::up(&directory.join("restricted"), binary, NEWEST_PROTOCOL).await?;
     restricted.set_parameter("ledger.restricted", 1).await?;
 
-    // The order alternates, because a chain's background work slows down the next one.
+    // Measure the three chains in alternating order, because one chain's background work slows down
+    // the chain that is measured next.
     let nets = [&mut old, &mut open, &mut restricted];
     let mut rates = [const { Vec::new() }; 3];
     for round in 0..12 {

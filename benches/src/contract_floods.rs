@@ -22,10 +22,11 @@ const DURATION: Duration = Duration::from_secs(15);
 const CALLERS: usize = 32;
 /// Size of the largest request that a contract can make to the host.
 const EVENT_BYTES: usize = 2048;
-/// Events per call: about as many as the largest work limit allows.
+/// Number of events that each contract call emits. This is about the most that a call can emit with
+/// the highest allowed limit on its computation.
 const EVENTS: i32 = 400;
 
-/// Returns a module whose method `shout` emits the largest events.
+/// Builds a WebAssembly contract whose method `shout` emits events of the maximum size in a loop.
 fn shouter_module() -> Vec<u8> {
     let mut types = wasm::TypeSection::new();
     types
@@ -123,7 +124,9 @@ async fn flood_with_calls(chain: &ChainClient, call: &Body, until: Instant) -> R
     try_join_all((0..CALLERS).map(caller)).await.map(drop)
 }
 
-/// `spinner` is a deployed contract whose method `spin` runs into its limit, and `next` the id of the next contract.
+/// Runs the contract flood benchmarks. `spinner` is the id of a deployed contract whose method
+/// `spin` runs until it exceeds its work limit. `next` is the id that the next deployed contract
+/// will get.
 pub(crate) async fn run(
     net: &mut FundedDevnet,
     spinner: u32,

@@ -60,7 +60,8 @@ fn call(contract: u32, method: &str, prefix: u64, limit: u64) -> Body {
     .body()
 }
 
-/// Returns a module of nearly the largest size, whose many blocks and pending operands are slow to compile.
+/// Builds a WebAssembly module of nearly the maximum size. It is slow to compile, because it enters
+/// thousands of `if` blocks while many operands are on the stack.
 fn slow_to_compile_module(seed: u32) -> Vec<u8> {
     let mut body = wasm::Function::new([(60, wasm::ValType::I32)]);
     let code = &mut body.instructions();
@@ -96,7 +97,8 @@ fn slow_to_compile_module(seed: u32) -> Vec<u8> {
     module.finish()
 }
 
-/// Times execution alone. On validators, signatures and consensus make the transfers look slower.
+/// Times contract calls and transfers on an in-memory ledger, so that only execution is measured.
+/// On real validators, signature checks and consensus make the transfers look slower.
 fn in_memory(report: &mut Report) -> Result<()> {
     const SHOP: [u8; 32] = [7; 32];
     let (mut ledger, council) = InMemoryLedger::new()?;

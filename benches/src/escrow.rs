@@ -17,7 +17,7 @@ use crate::state::key;
 const ORDERS: u64 = 100_000;
 /// Number of buyers, each of which sends one transfer per block.
 const BUYERS: u64 = 1000;
-/// Lines per order: the median of the retail data.
+/// Number of line items in each order. This is the median for orders in the retail data set.
 const LINES: u64 = 15;
 /// Transactions per block while the orders are prepared.
 const TRANSACTIONS_PER_BLOCK: usize = 200;

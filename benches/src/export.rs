@@ -1,5 +1,5 @@
-//! Measures how the time and memory of the `wmall data export` process grow with ten times the
-//! events, on a chain of four validators.
+//! Measures the running time and memory of `wmall data export` on a chain of four validators, and
+//! again after the chain has grown to ten times as many events.
 
 use std::path::Path;
 use std::time::Instant;
@@ -11,7 +11,7 @@ use crate::business::{FundedDevnet, POINT};
 use crate::report::Report;
 use crate::{median, memory};
 
-/// Transfers of each of the 1,600 accounts before the first export.
+/// Number of transfers that each of the 1,600 accounts sends before the first export.
 const ROUNDS: usize = 15;
 
 /// Runs three exports, each into a new directory. Returns the number of movement rows, the median
@@ -50,7 +50,8 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
     .body();
 
     let mut sizes = Vec::new();
-    // Funding the accounts has made as many movements as one round.
+    // Funding the accounts added as many rows to the export as one round of transfers. Growing the
+    // export tenfold therefore takes nine times `ROUNDS + 1` more rounds.
     for rounds in [&[ROUNDS][..], &[ROUNDS + 1; 9]] {
         for count in rounds {
             net.send(*count, |_, _| pay.clone()).await?;

@@ -1,5 +1,6 @@
-//! Compares whole nodes at ten million small objects with the same nodes at a tenth of that: commit rate, memory, time to
-//! serve after a reboot, and time to replace a metadata node. `WMALL_FILES=n` sets the larger number.
+//! Measures a cluster when it stores one million small objects, and again at ten million. It
+//! compares the commit rate, the nodes' memory, the time until requests succeed after a reboot, and
+//! the time to replace a metadata node. `WMALL_FILES=n` sets the larger number of objects.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ const CLIENTS: usize = 2;
 
 /// The results at one number of objects.
 struct GrowthResults {
-    /// Objects committed per second, during the last tenth.
+    /// Objects committed per second while the last tenth of the objects was uploaded.
     rate: f64,
     metadata_mib: f64,
     data_mib: f64,

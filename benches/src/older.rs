@@ -184,8 +184,11 @@ fn compare_stores(
     )
 }
 
-/// Reports the median times of two steps. `measure` gets the round and the release: 0 for the earlier one.
-/// The releases take turns, in alternating order.
+/// Times two operations, named in `steps`, on both releases, and reports the medians.
+///
+/// `measure` is called with the round number and the release (0 for the earlier, 1 for the
+/// current), and returns the seconds that each operation took. The release that goes first
+/// alternates between rounds.
 fn compare(
     report: &mut Report,
     steps: [&str; 2],

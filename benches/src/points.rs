@@ -219,7 +219,7 @@ fn import(devnet: &Devnet, (directory, binary): (&Path, &Path), rows: u64) -> Re
         writeln!(
             out,
             "{rows}-{row},{},{}.50",
-            // Member 0 would be a guest.
+            // Loyalty member numbers start at 1, because the importer treats number 0 as a guest.
             1 + row * 7919 % (rows / 5),
             1 + row % 90
         )

@@ -1,4 +1,5 @@
-//! Measures what sealing, a sealed archive and zero-knowledge proofs cost.
+//! Measures the performance cost of sealed (encrypted) buckets, of an encrypted chain archive, and
+//! of zero-knowledge proofs.
 
 use std::hint::black_box;
 use std::path::Path;

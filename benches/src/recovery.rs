@@ -22,7 +22,8 @@ use crate::{RUNS, median, mib};
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Total bytes of records. 1 GiB of them ends up in sealed segments, and the rest in a tail segment.
 const TOTAL_RECORD_BYTES: usize = 1100 << 20;
-/// Enough accounts that no nonce is further ahead than the mempool allows.
+/// Number of sending accounts. The mempool rejects a nonce that is too far ahead of its account's
+/// next nonce, so the records are spread over enough accounts to avoid that.
 const ACCOUNTS: usize = 320;
 
 pub(crate) async fn status(devnet: &Devnet, validator: usize) -> Result<StatusView> {

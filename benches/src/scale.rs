@@ -1,5 +1,5 @@
-//! Compares a state of 100 million keys with a state a tenth that size: updates, memory, disk,
-//! restart and snapshot. Needs about 40 GiB of disk.
+//! Compares a ledger state of 100 million keys with one of 10 million keys. It measures update
+//! time, memory, disk use, restart time and snapshots. Needs about 40 GiB of disk.
 //!
 //! `WMALL_LEAVES=n` sets the size of the larger state.
 

@@ -31,7 +31,8 @@ impl Pages for DiskPages {
     }
 }
 
-/// State pages read through the cache of upper pages, as a validator reads them.
+/// Reads the pages of the state tree as a validator does: pages near the root come from a cache,
+/// and the rest from disk.
 struct CachedPages<'a>(&'a UpperPages, &'a DiskPages);
 
 impl Pages for CachedPages<'_> {
@@ -48,7 +49,8 @@ pub(crate) fn key(n: u64) -> Key {
     *blake3::hash(&n.to_le_bytes()).as_bytes()
 }
 
-/// Returns a key of an account that holds one asset. Each account has two keys, which share their first half.
+/// Returns the `n`th key of a state in which every account holds one asset. Each account then has
+/// two keys, for its record and its balance, and both start with the same 16 bytes.
 fn key_of_account(n: u64) -> Key {
     let mut key = key(n / 2);
     if n.is_multiple_of(2) {

@@ -1,5 +1,6 @@
-//! Closes 10,000 statements that are due at the same time, in blocks that also carry transfers. Only execution is
-//! measured: the state is in memory, and nothing is signed.
+//! Measures closing 10,000 merchants' settlement statements that are all due at the same time, in
+//! blocks that also carry transfers. Only execution is measured: the state is in memory, and
+//! nothing is signed.
 
 use anyhow::{Result, ensure};
 use wmall_chain_runtime::members::Role;

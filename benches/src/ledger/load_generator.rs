@@ -185,7 +185,8 @@ pub(crate) async fn load_from(
     load_with_callers(devnet, chain, keys, count, callers, make).await
 }
 
-/// The connections of a load. Each has one call in flight.
+/// How a workload is submitted: the number of connections to each validator, and of transactions in
+/// each RPC call. Each connection makes one call at a time.
 #[derive(Clone, Copy)]
 struct Callers {
     per_validator: usize,

@@ -18,7 +18,8 @@ use crate::report::Report;
 
 const LARGE: usize = 32 << 20;
 const SMALL: usize = 4096;
-/// Each loss rate, with the target for a download's share of TCP's rate.
+/// The packet loss rates to simulate. Each is paired with the download throughput to reach at that
+/// loss rate, as a fraction of plain TCP's throughput.
 const LOSSES: [(f64, f64); 3] = [(0.0, 0.85), (0.001, 0.8), (0.01, 0.7)];
 const SAMPLES: u64 = 7;
 

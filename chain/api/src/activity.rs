@@ -7,17 +7,19 @@ use wmall_ledger::json::{Decimal, MaybeDecimal};
 
 use crate::views::PlaceView;
 
-/// What to list.
+/// Selects the history that `chain_activity` lists: an account's transactions, the changes to an
+/// asset's supply, or the changes to its exchange rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Feed {
     /// The transactions and scheduled actions that concern this account, with its balances.
     Account(Hex),
-    /// The transactions and scheduled actions that issued or burnt this asset, or moved it through
-    /// POINT's basket. The balance is the asset's supply.
+    /// The transactions and scheduled actions that issued or burnt this asset, or moved it into or
+    /// out of the basket of assets that back POINT. The running balance in each entry is the
+    /// asset's total supply.
     Supply(u32),
-    /// The transactions that posted a rate or a fee mode for this asset.
+    /// The transactions that set this asset's exchange rate or its exchange fee mode.
     Rates(u32),
 }
 
@@ -56,7 +58,8 @@ pub struct ChangeView {
     /// The size of the change, in the asset's smallest unit.
     #[serde(with = "Decimal")]
     pub units: u64,
-    /// The balance afterwards. Null if the index lags, or if more than a million entries are newer.
+    /// The balance after the transaction. Null if the validator's transaction index has not caught
+    /// up with the chain, or if the feed has more than a million newer entries.
     #[serde(with = "MaybeDecimal")]
     pub balance: Option<u64>,
 }

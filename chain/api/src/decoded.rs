@@ -44,9 +44,10 @@ pub struct DecodedTransaction {
     pub module: Option<String>,
     /// The action, with the module's `action` schema from `x-modules` in the OpenRPC document.
     pub action: Value,
-    /// The action in words.
+    /// A human-readable description of the transaction's action.
     pub summary: String,
-    /// The action as a structured sentence. Absent in older releases.
+    /// The description of the action as a structured `Message` instead of plain text. Absent in
+    /// responses from older releases.
     #[serde(default)]
     pub description: Option<Message>,
 }

@@ -38,9 +38,9 @@ pub use wmall_chain_base::{
     ReleaseView, SealError, SeatView, StatusView, Token, TokenRole, deserialize_key,
     deserialize_keys, parse_public_key,
 };
-// Internal and unstable.
+// Exported only for other crates of this workspace. Not part of the stable API.
 #[doc(hidden)]
 pub use wmall_chain_base::{SESSION_HEADER, verify_session};
-// Internal and unstable.
+// Exported only for other crates of this workspace. Not part of the stable API.
 #[doc(hidden)]
 pub use rpc::is_unknown_query;

@@ -1,4 +1,5 @@
-//! The secret with which a merchant hashes its member numbers.
+//! The secret with which a merchant hashes its customers' loyalty card numbers (member numbers), so
+//! that the numbers do not appear on the chain.
 
 use std::path::Path;
 
@@ -64,7 +65,8 @@ impl MemberSecret {
 /// Strips spreadsheet formatting from a member number or a reference: `1001.0`, `'1001` and
 /// `="1001"` all become `1001`.
 pub fn normalise_id(text: &str) -> &str {
-    // Files add byte order marks, and barcode scanners add separators.
+    // Trim more than white space: text from a file may start with a byte order mark, and barcode
+    // scanners add ASCII separator characters.
     let is_padding = |c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{1c}'..='\u{1f}');
     let text = text.trim_matches(is_padding);
 

@@ -179,7 +179,7 @@ impl PreviewView {
 /// A module parameter and its value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ModuleParameterView {
-    /// `MODULE.NAME`.
+    /// The parameter's full name, in the form `MODULE.NAME`.
     pub name: String,
     /// What the parameter does.
     pub about: String,

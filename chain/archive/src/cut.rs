@@ -6,7 +6,8 @@ use wmall_rbft::{Sequence, Time};
 /// Time that each validator has to write a file before the next one takes over, in milliseconds.
 const WRITER_TURN_DURATION_MS: u64 = 2_000;
 
-/// Totals of the blocks that are not in a sealed segment yet.
+/// The size, number and start time of the blocks that have accumulated since the last archive
+/// segment was sealed. These decide when the next segment is sealed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Open {
     /// Encoded size of the blocks in bytes.

@@ -1,9 +1,12 @@
 //! Cuts the leaves of a state into snapshot parts of bounded size.
 //!
-//! Cutting starts from ranges of equal width, which suits evenly spread keys and yields a version 1 index.
-//! Senders choose the ids of the accounts they pay, so one range can hold almost the whole state. A range
-//! that exceeds the size limit is halved until it fits. The result depends on the leaves alone, so all
-//! validators produce the same files.
+//! The key space is first divided into ranges of equal width, one per part. That is enough for
+//! evenly spread keys, and can be described by a version 1 snapshot index.
+//!
+//! Keys need not be evenly spread, because a sender can pay any account id that it chooses. One
+//! range can therefore hold almost the whole state, so a range that exceeds the size limit is
+//! halved until it fits. The result depends on the leaves alone, so all validators produce the same
+//! files.
 
 use wmall_ledger::{KeyRange, part_bits};
 

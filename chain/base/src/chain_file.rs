@@ -189,7 +189,9 @@ impl ChainFile {
         }
     }
 
-    /// Returns the format version that a file of protocol 1 with this archive and predecessor needs.
+    /// Returns the format version that `chain.toml` needs for a chain that starts with protocol 1.
+    /// The version depends on whether the chain has an archive and whether it continues an earlier
+    /// chain.
     pub fn version_of(archive: ArchiveEntry, predecessor: Option<PredecessorEntry>) -> u8 {
         Genesis::version_of(predecessor.is_some(), archive.to_archive_rule().is_some())
     }

@@ -33,7 +33,7 @@ pub use genesis_directory::{GenesisDirectory, GenesisError};
 pub use key_file::{KeyFile, deserialize_key, deserialize_keys, parse_public_key};
 pub use parameters::{FeeView, ParametersView};
 pub use sealed_key::SealError;
-// Internal and unstable.
+// Exported only for other crates of this workspace. Not part of the stable API.
 #[doc(hidden)]
 pub use session::{SESSION_HEADER, prove_session, verify_session};
 pub use status::BacklogView;

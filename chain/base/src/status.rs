@@ -21,8 +21,9 @@ pub struct StatusView {
     pub height: u64,
     /// Height of the last final block, which is the block of the latest stable checkpoint.
     pub final_height: u64,
-    /// The height up to which at least one correct validator has seen every block in the archive. It stops
-    /// short of any gap that this validator has found.
+    /// The height up to which the chain is archived: at least one correct validator has seen every
+    /// block up to it in the archive. If this validator has found blocks missing from the archive,
+    /// the height is below the first of them.
     pub persisted_height: u64,
     /// Current consensus view number, which determines the primary.
     pub view: u64,
@@ -99,13 +100,16 @@ pub struct StatusView {
     /// The protocol versions of the chain and of this validator. Absent in releases that know only protocol 1.
     #[serde(default)]
     pub protocol: Option<ProtocolView>,
-    /// The assets in POINT's basket that are worth less than the POINT minted against them.
+    /// The assets that back the shared currency POINT, but are worth less than the amount of POINT
+    /// that was minted against them.
     #[serde(default)]
     pub underbacked_assets: Vec<u32>,
-    /// The names of up to ten merchants that have not covered the shortfall of their deposit in time.
+    /// The names of up to ten merchants whose deposit is below the required amount, and who have
+    /// missed the deadline to top it up.
     #[serde(default)]
     pub overdue_merchants: Vec<String>,
-    /// The validators that have equivocated, but keep their seats because no candidate can replace them yet.
+    /// The validators that have signed conflicting messages, but remain in the validator set
+    /// because no candidate can replace them yet.
     #[serde(default)]
     pub seated_offenders: Vec<Hex>,
     /// Whether the last storage rewards were not paid, because too few attestors reported.
@@ -208,7 +212,7 @@ pub struct LinkView {
     pub key: Hex,
     /// Milliseconds since the node first tried to connect.
     pub age_ms: u64,
-    /// Null while there is no connection.
+    /// Measurements of the network path to the validator. Null while there is no connection.
     pub path: Option<wmall_proto::network::Path>,
 }
 
@@ -228,7 +232,8 @@ pub struct SeatView {
     pub skipped: u64,
 }
 
-/// The ledger's work that is late or has failed.
+/// Tasks on the ledger that are overdue or have failed, such as scheduled actions and rulings on
+/// disputes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct BacklogView {
@@ -236,7 +241,8 @@ pub struct BacklogView {
     pub lag_ms: u64,
     /// The scheduled actions that failed within the last day, each with its block and its cause.
     pub failed: Vec<String>,
-    /// Number of disputes that have used more than half of their time for a ruling.
+    /// Number of disputes that still await a ruling after more than half of the time allowed for it
+    /// has passed.
     pub late_disputes: u64,
     /// The problems of the EVM bridge and the stablecoin gateways.
     #[serde(default)]

@@ -22,7 +22,8 @@ pub struct Token([u8; 32]);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TokenRole {
-    /// Blocks, assets, rates and coverage.
+    /// May see only public data: blocks, assets, exchange rates, and how well the points are
+    /// backed.
     Visitor,
     /// Everything that a visitor sees, plus this account.
     Holder(AccountId),

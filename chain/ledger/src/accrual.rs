@@ -14,9 +14,10 @@ use crate::rules::Rule;
 use crate::state::Overlay;
 use crate::table::Table;
 
-/// The chain's stream of income, if a module has opened one. Needs protocol 3.
+/// Stores the chain's single `Stream`, which pays income such as dividends to the holders of an
+/// asset. The entry exists only after a module has opened the stream. Needs protocol 3.
 pub const STREAM: Table<(), Stream> = Table::new(0, "stream");
-/// The holders' shares, by [`AccountId::prefix`].
+/// The income that each holder has earned and not yet claimed, keyed by [`AccountId::prefix`].
 pub const SHARES: Table<[u8; 16], Share> = Table::new(0, "shares");
 
 /// The number of fractional bits in the fixed-point values `Stream::index` and `Share::accrued`.
@@ -37,9 +38,10 @@ pub struct Stream {
     pub earning: u64,
     /// The income released so far per unit, with 64 fractional bits. It wraps around.
     pub index: u128,
-    /// The income that is released between `from_ms` and `until_ms`.
+    /// The income that the holders have not earned yet. It is released to them at a constant rate
+    /// between `from_ms` and `until_ms`.
     pub pending: u64,
-    /// The time up to which `index` is computed.
+    /// The time at which `index`, the cumulative income per unit of the asset, was last updated.
     pub from_ms: u64,
     /// The time by which all of `pending` is released.
     pub until_ms: u64,
@@ -105,7 +107,8 @@ impl Stream {
 }
 
 impl Share {
-    /// Removes the whole units of accrued income, and returns them.
+    /// Subtracts the integer part of the holder's unclaimed income and returns it. The fraction
+    /// remains for a later claim.
     pub(crate) fn take_whole_units(&mut self) -> u64 {
         let units = (self.accrued >> FRACTION_BITS) as u64;
         self.accrued &= u128::from(u64::MAX);
@@ -171,10 +174,10 @@ pub(crate) fn exclude_from_income(
     }
 }
 
-/// Removes an account's share, and gives its accrued income back to the stream. The caller must
-/// then make the account idle.
+/// Deletes an account's record of earned income, and returns its unclaimed income to the stream,
+/// for the other holders to earn. The caller must then exclude the account from earning income.
 ///
-/// Returns the updated stream, or `None` if there is no stream or the account is already idle.
+/// Returns the updated stream, or `None` if there is no stream or the account is already excluded.
 pub(crate) fn stop_earning(
     state: &mut Overlay<'_>,
     now: Time,

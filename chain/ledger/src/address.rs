@@ -16,7 +16,7 @@ const KEY_PREFIX: Hrp = Hrp::parse_unchecked("wmallpk");
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BadAddress {
-    /// The text is in neither form.
+    /// The text is not 64 hexadecimal digits, a bech32m address or a bech32m public key.
     #[error("{0:?} is not 64 hexadecimal digits, an address (wmall1…) or a public key (wmallpk1…)")]
     Malformed(String),
     /// The text has a known prefix, but a wrong checksum or length.
@@ -56,7 +56,8 @@ fn parse_bech32m_or_hex(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddres
         ))
     });
 
-    // Encoding again also rejects padding bits that are not zero.
+    // Accept only the canonical form: encode the decoded bytes again and compare with the input.
+    // This also rejects text whose padding bits are not zero.
     let found = found.filter(|(prefix, bytes)| {
         [ACCOUNT_PREFIX, KEY_PREFIX].contains(prefix) && encode_bech32m(*prefix, bytes) == lower
     });

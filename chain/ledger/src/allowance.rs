@@ -60,9 +60,11 @@ pub enum Exemption {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Allowance {
     pub(crate) left: u64,
-    /// The day of the last exempt transaction, counted from the Unix epoch.
+    /// The day on which the account last used an exemption to send a transaction without enough
+    /// allowance, in days since the Unix epoch.
     day: u64,
-    /// The number of exemptions that were used and not yet regained on `day`.
+    /// How many of the account's exemptions were used up as of `day`. The account regains one
+    /// exemption on each later day.
     exempted: u8,
 }
 
@@ -156,7 +158,8 @@ pub(crate) fn raise_allowance_to(state: &mut Overlay<'_>, account: &AccountId, u
     units.saturating_sub(before.left)
 }
 
-/// Refills the allowances of the accounts that a transaction has paid or appointed.
+/// Restores the full allowance (the quota of free use) of each account that a transaction has paid,
+/// or has appointed to a role.
 pub(crate) fn refill_recipient_allowances(
     state: &mut Overlay<'_>,
     events: &[Event],

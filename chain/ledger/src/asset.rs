@@ -25,9 +25,10 @@ pub struct Asset {
     pub supply: u64,
 }
 
-/// The terms of each asset that has a symbol.
+/// Each asset's fixed properties: its symbol, its supply cap and whether its issuer may freeze
+/// accounts. An asset without a symbol has no entry.
 pub const ASSET_TERMS: Table<AssetId, AssetTerms> = Table::new(0, "asset-terms");
-/// The asset of each symbol.
+/// Maps a symbol, such as `TEA`, to the id of its asset.
 pub const SYMBOLS: Table<String, AssetId> = Table::new(0, "symbols");
 /// The frozen accounts of each asset, by [`AccountId::prefix`].
 pub const FROZEN: Table<(AssetId, [u8; 16]), ()> = Table::new(0, "frozen");

@@ -1,4 +1,7 @@
-//! What a transaction costs its payer: a fee, or on a restricted chain a permit or units of an allowance.
+//! Computes what a transaction costs its payer.
+//!
+//! The usual cost is a fee. A restricted chain limits transactions that pay no fee: the payer needs
+//! a permit, or else spends part of its allowance, a quota of free use.
 
 use wmall_rbft::Time;
 
@@ -55,7 +58,7 @@ pub(crate) struct TransactionBill<'a> {
     price: TransactionPrice,
     /// The fee for each [`WORK_UNIT`].
     work_fee: u64,
-    /// The number of work units that the payer can afford on top of the minimum fee.
+    /// How much execution the payer can pay for after the minimum fee, in multiples of `WORK_UNIT`.
     affordable_work_units: u64,
     lacks_permit: bool,
     /// The payer's allowance before the transaction. Loaded only if the payer lacks a permit.
@@ -130,8 +133,9 @@ impl<'a> TransactionBill<'a> {
             .allowance
             .is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
 
-        // An action that needs a permit because it carries a proof may use the allowance instead.
-        // An action that creates an asset or a record may not.
+        // Some actions need a permit when they pay no fee. If the reason is a zero-knowledge proof,
+        // the payer may spend its allowance on verifying the proof instead. An action that creates
+        // an asset or a record has no such alternative.
         let pays_proof = self.proof_units > 0
             && self
                 .allowance
@@ -148,8 +152,9 @@ impl<'a> TransactionBill<'a> {
             return Ok(allowance);
         }
 
-        // Only a sender that pays for itself is exempt. Otherwise a fee payer could use exempt
-        // actions to add any number of senders to the state.
+        // An exemption from the allowance applies only if the sender is also the payer. Otherwise
+        // one payer could sponsor exempt actions from any number of new senders, each of which adds
+        // an account to the state.
         let is_own = self.payer == self.unsigned.sender;
         let exemption = if is_own && self.runtime.knows(&self.unsigned.body, self.rules.protocol) {
             self.runtime.exemption(self.unsigned)
@@ -192,7 +197,8 @@ impl<'a> TransactionBill<'a> {
         self.work_fee.saturating_mul(work / WORK_UNIT)
     }
 
-    /// Shares the payer's remaining allowance with new and appointed accounts, and stores the rest.
+    /// Gives part of the payer's remaining allowance to each account that the transaction creates
+    /// or appoints to a role. Then stores what the payer has left.
     fn share_and_save_allowance(
         &self,
         state: &mut Overlay<'_>,
@@ -252,7 +258,9 @@ impl<'a> TransactionBill<'a> {
         Ok((fee, events))
     }
 
-    /// Charges the work of a failed transaction, and returns its fee.
+    /// Returns the fee of a failed transaction: the minimum fee plus the charge for its execution
+    /// cost, `work`. If the payer relies on an allowance, also deducts the transaction's cost from
+    /// it.
     pub(crate) fn charge_for_failure(&self, state: &mut Overlay<'_>, work: u64) -> u64 {
         if let Some(before) = self.allowance {
             let units = state

@@ -97,11 +97,11 @@ impl Receipt {
 /// The header fields that are derived from a block's receipts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiptRoots {
-    /// See [`Header::count`].
+    /// The number of receipts in the block; see [`Header::count`].
     pub count: u32,
-    /// See [`Header::transactions`].
+    /// The Merkle root over the transaction ids; see [`Header::transactions`].
     pub transactions: Digest,
-    /// See [`Header::receipts`].
+    /// The Merkle root over the receipts' hashes; see [`Header::receipts`].
     pub receipts: Digest,
 }
 

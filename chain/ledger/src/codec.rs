@@ -28,8 +28,8 @@ fn bincode_config<const LIMIT: usize>() -> Configuration<LittleEndian, Fixint, L
 
 /// Encodes a value in the canonical form.
 pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
-    // Cannot fail: the writer is a vector, and no type here returns an encoding error. Every decoder rejects
-    // the empty fallback.
+    // Encoding cannot fail: the writer is a vector, and no type here returns an encoding error. If
+    // it did fail, the result would be an empty vector, which every decoder rejects.
     bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding())
         .unwrap_or_default()
 }

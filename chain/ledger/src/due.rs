@@ -95,7 +95,8 @@ impl Priority {
     }
 }
 
-/// Takes the due actions of one priority in order, without scanning those that it has already removed.
+/// A cursor that removes due actions from one priority's schedule, earliest first. It remembers its
+/// position, so that it does not scan past the removed entries again.
 pub(crate) struct ScheduleCursor {
     priority: Priority,
     from: u128,
@@ -303,13 +304,15 @@ pub(crate) fn cancel(
         })
 }
 
-/// Keeps a user's action until a freeze is lifted.
+/// Sets aside a user's scheduled action that cannot run because an account is frozen. The action
+/// returns to the schedule when a freeze is lifted.
 pub(crate) fn postpone(state: &mut Overlay<'_>, place: Option<Position>, due: DueAction) {
     insert_into(state, &POSTPONED_ACTIONS, place, due);
 }
 
-/// Moves a page of postponed actions back into the schedule, and returns where the next page
-/// starts. An action that is still blocked by a freeze is postponed again when it runs.
+/// Moves up to `DUE_AT_ONCE` actions that a frozen account had blocked back into the schedule,
+/// starting at position `from`. Returns the position to continue from, if more may remain. An
+/// action that is still blocked is postponed again when it runs.
 pub(crate) fn reschedule_postponed(state: &mut Overlay<'_>, from: u128) -> Option<u128> {
     let page = state.scan(&POSTPONED_ACTIONS, from..=u128::MAX, DUE_AT_ONCE);
     for (at, due) in &page {

@@ -52,7 +52,8 @@ pub const FREE_GOV_ACTS: u32 = 9000;
 /// enough for a roll call answer that lists every validator candidate.
 const MAX_FREE_GOV_PAYLOAD_BYTES: usize = 4096;
 
-/// The day of each account's last free transaction in the module `gov`, and its count on that day.
+/// Tracks the daily quota of free transactions to the `gov` module. For each account, stores the
+/// last day on which it sent one, and how many it sent that day.
 const FREE_GOV_TRANSACTION_COUNTS: Table<AccountId, (u64, u32)> = Table::new(0, "free-gov-acts");
 
 /// The result of executing a block.
@@ -418,7 +419,8 @@ impl BlockExecution<'_> {
             Err(code) => code,
         };
 
-        // The body failed. Roll it back, and charge the minimum fee and the work, which are known to be payable.
+        // The action failed, so roll back its changes. The payer still owes the minimum fee and the
+        // execution cost, and earlier checks guarantee that it can pay both.
         state.discard();
         consume_nonce(state);
         let fee = bill.charge_for_failure(state, work);

@@ -1,4 +1,5 @@
-//! The failures that the ledger itself imposes on modules, from protocol 2 on.
+//! The errors with which the ledger rejects a module's operation, such as exceeding the execution
+//! limit or debiting a frozen account. They exist from protocol 2 on.
 
 /// Why the ledger rejected a step of a module. The value is the receipt's result code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

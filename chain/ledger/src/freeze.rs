@@ -1,5 +1,5 @@
-//! Frozen accounts. No funds can leave a frozen account, and assets that are claims on its money
-//! cannot be moved.
+//! Frozen accounts. No funds can leave a frozen account. An asset that the account's money backs,
+//! such as a frozen merchant's loyalty points, cannot be moved either.
 //!
 //! [`SUSPENDED`] lists the frozen accounts. The context checks the list on every debit. A user's
 //! scheduled action that fails this check is postponed until a freeze is lifted.

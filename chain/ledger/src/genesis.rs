@@ -72,8 +72,9 @@ pub struct Predecessor {
 /// The definition of a chain's initial state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Genesis {
-    /// Format version. For protocol 1 it is the lowest that fits: 1, or 2 with a predecessor, or 3 with an archive.
-    /// For a later protocol it is the protocol version plus 2.
+    /// The version of the genesis format. A chain that starts with protocol 1 uses version 3 if it
+    /// has an archive, otherwise 2 if it continues an earlier chain, and otherwise 1. A chain that
+    /// starts with a later protocol uses the protocol version plus 2.
     pub version: u8,
     /// Initial chain parameters.
     pub parameters: Parameters,

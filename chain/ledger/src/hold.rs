@@ -15,12 +15,12 @@ pub(crate) const LAST_HOLD_ID: Table<(), u64> = Table::new(0, "last-hold");
 
 pub(crate) const HOLDS_ACCOUNT_NAME: &str = "holds";
 
-/// What a hold reserves, and for whom.
+/// The payer, payee, amount and expiry time of a hold, which sets funds aside for a later payment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct HoldTerms {
-    /// The account whose units are reserved. It gets back what is not captured.
+    /// The account whose funds are set aside. It gets back whatever is not paid to the payee.
     pub payer: AccountId,
-    /// The account that receives what is captured.
+    /// The account that is paid when the hold is captured (settled).
     pub payee: AccountId,
     /// The reserved asset.
     pub asset: AssetId,

@@ -21,7 +21,8 @@ pub enum AcceptedPayments {
     /// The account accepts any payment, because a governance decision or a contract can pay out its
     /// whole balance.
     Open,
-    /// Only payments that a module records, because any other funds could never be paid out.
+    /// The account accepts only payments that its module keeps a record of. The account has no key,
+    /// so funds that the module does not know about could never be paid out.
     Booked,
 }
 

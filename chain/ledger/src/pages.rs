@@ -162,7 +162,8 @@ fn to_owned_leaf((key, value): Leaf<'_>) -> (Key, Vec<u8>) {
 /// Returns the parent of two sibling nodes.
 pub(crate) fn parent_node(left: Node, right: Node) -> Node {
     match (Hasher::node_kind(&left), Hasher::node_kind(&right)) {
-        // A leaf without a sibling moves up.
+        // If one child is empty and the other is a leaf, the leaf takes the parent's place in the
+        // tree without being hashed again.
         (NodeKind::Terminator, NodeKind::Terminator | NodeKind::Leaf) => right,
         (NodeKind::Leaf, NodeKind::Terminator) => left,
         _ => Hasher::hash_internal(&InternalData { left, right }),

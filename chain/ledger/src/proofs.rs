@@ -15,7 +15,8 @@ use crate::transaction::{Body, Transaction, Unsigned};
 /// wait for a later block.
 pub const BLOCK_PROOF_WEIGHT: u32 = 8192;
 
-/// A function like [`Runtime::verify_proofs`].
+/// A function that returns, for each transaction, whether its zero-knowledge proof is valid, as
+/// [`Runtime::verify_proofs`] does.
 pub type VerifyProofs<'a> = &'a dyn Fn(&[&Unsigned]) -> Vec<bool>;
 
 /// Returns the cost of verifying the zero-knowledge proof in `body`. It is 0 if there is no proof,
@@ -26,7 +27,8 @@ pub(crate) fn proof_weight_of((runtime, protocol): (&dyn Runtime, u16), body: &B
         .unwrap_or(0)
 }
 
-/// The proofs of the block that is being executed.
+/// Tracks the zero-knowledge proofs of the block that is being executed: which are valid, and how
+/// much of the block's verification budget they have used.
 pub(crate) struct BlockProofs {
     /// Whether the proof of each batch-verified transaction is valid. `None` in a simulation, which
     /// assumes that every proof is valid.

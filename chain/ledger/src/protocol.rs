@@ -32,7 +32,8 @@ pub(crate) const MODULE_PARAMETERS: Table<(), ParameterValues> = Table::new(0, "
 /// The changes that take effect with the next epoch.
 pub(crate) const NEXT_MODULE_PARAMETERS: Table<(), ParameterValues> =
     Table::new(0, "next-module-parameters");
-/// The accounts that may grow the state of a restricted chain for free, and sponsor others.
+/// The accounts that hold a permit. On a restricted chain, a permit lets an account add entries to
+/// the state without a fee, also when it is the fee payer of another account's transaction.
 pub const PERMITS: Table<AccountId, ()> = Table::new(0, "permits");
 
 /// The protocol version that was in force before the last upgrade. The entry is removed once the
@@ -45,11 +46,11 @@ pub(crate) type ParameterValues = BTreeMap<String, u64>;
 /// A number that a module declares, and that the genesis and the council can set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ModuleParameter {
-    /// `MODULE.NAME`.
+    /// The parameter's full name, in the form `MODULE.NAME`.
     pub name: &'static str,
     /// What the parameter does.
     pub about: &'static str,
-    /// The value until it is set.
+    /// The default value, which applies until the genesis or the council sets another.
     pub default: u64,
     /// The lowest and the highest valid value.
     pub range: (u64, u64),

@@ -57,16 +57,19 @@ rules! {
     Migrations,
     /// A chain that continues an earlier chain stores the ids of all chains before it.
     Predecessors,
-    /// Empty blocks, and small blocks after a pause, have a checkpoint.
+    /// An empty block, or a small block that follows an idle period, gets a checkpoint even between
+    /// the regular checkpoint heights. It therefore becomes final sooner.
     ExtraCheckpoints,
     /// A governance decision can change individual chain parameters by name, instead of replacing
     /// them all.
     NamedChainParameters,
     /// A transaction's fee includes a charge for its execution cost, which is measured in work.
     PricedWork,
-    /// Accounts without a permit have an allowance on a restricted chain.
+    /// On a restricted chain, an account without a permit has an allowance: a limited quota for
+    /// adding state and executing transactions without a fee.
     Allowances,
-    /// The chain's own scheduled actions have a queue that runs first.
+    /// System actions, such as auctions, are scheduled in a separate queue that runs before users'
+    /// scheduled actions.
     SystemSchedule,
     /// A scheduled action can be cancelled by its time and name.
     NamedTimers,
@@ -89,7 +92,8 @@ rules! {
     BackedPoint,
     /// A gateway's attestation of a deposit can be lowered if its amount was wrong.
     AttestationCorrections,
-    /// Only an active gateway pays withdrawals, and the state lists them.
+    /// A payment gateway may pay out withdrawals only while it is active. The withdrawals are
+    /// recorded in the ledger's state.
     PayoutRecords,
     /// If a merchant defaults, its loyalty points in the basket of assets that backs POINT can be
     /// sold.
@@ -99,8 +103,8 @@ rules! {
     /// When one side of an order book is full, a better-ranked order evicts the lowest-ranked
     /// order, whatever their sizes.
     EvictOrdersOfAnySize,
-    /// If an auction leaves buyers or sellers with unmatched units, that side competes for the
-    /// trade, so its limits set the clearing price.
+    /// If demand exceeds supply in an auction, the buyers' limit prices set the clearing price. If
+    /// supply exceeds demand, the sellers' limit prices do.
     SurplusSetsPrice,
     /// The treasury's price for WMALL follows the mean market price of the last day.
     ReferencePrice,
@@ -109,38 +113,43 @@ rules! {
     /// An invitation records who referred an account. Paying fees earns rewards, and there are
     /// monthly statements.
     Growth,
-    /// Only active members propose and elect, and only they count for a quorum.
+    /// Only active members of the association may make proposals and vote in elections, and only
+    /// they count towards a quorum.
     ActiveElectorate,
     /// An election needs a minimum turnout, and a candidate needs a minimum share of that turnout.
     Turnout,
-    /// The number of seats stays constant, and by-elections fill vacant seats.
+    /// The number of validator seats stays constant. A seat that becomes vacant is filled by an
+    /// extra election.
     ByElections,
-    /// A member can move its seat to another key.
+    /// A member that holds a validator seat can replace its validator key and keep the seat.
     SeatKeyReplacement,
     /// Each request to unlock stake has its own release date.
     SeparateUnlocks,
     /// A governance decision that only stops an activity takes effect without the usual delay.
     ProtectiveMeasures,
-    /// A contract can count a vote.
+    /// A poll can use a smart contract to count its ballots.
     ScriptedPolls,
     /// Orders have delivery methods, sale prices, coupons and verified buyers.
     ShopPolicies,
-    /// Shops have customer lists, and the parties have credit ratings.
+    /// Each shop has a list of its customers, and buyers and shops have credit ratings.
     Customers,
     /// Changes to a shop's stock are recorded. A stock count may report fewer units than open
     /// orders have reserved.
     StockRecords,
     /// A shop can refund an order in any open state.
     RefundsWithoutReturn,
-    /// An order's lines are read only after the sender is authorised.
+    /// An action on a shop order first checks that its sender is authorised, and only then loads
+    /// the order's line items.
     LateOrderLines,
-    /// Finished orders leave the state.
+    /// Finished shop orders are deleted from the ledger's state.
     OrderPruning,
-    /// The state has no search index, and a keyword can have several Chinese characters.
+    /// The index for product searches is kept outside the ledger's state. A search keyword can have
+    /// several Chinese characters.
     SearchOutsideState,
     /// Closed orders count in the reports of data providers.
     DataProviders,
-    /// A bridge can be paused, bound to an asset, and pointed at a successor.
+    /// A bridge to an EVM chain can be paused, can be bound to an asset, and can name the bridge
+    /// that replaces it.
     BridgeLinks,
     /// Registering a certificate for an account that is already known needs no signature.
     PlainCertificates,
@@ -154,17 +163,22 @@ rules! {
     /// Accounts without a key are marked. They earn no income, and accept only payments that can be
     /// paid out again.
     ModuleAccounts,
-    /// A member leaves only without debts, and cannot take back stake or points that customers need.
+    /// A member can leave the consortium only after paying its debts. A merchant cannot withdraw
+    /// its shop's stake while its deposit is too low, and a revoked merchant cannot take back
+    /// customers' points unless its account is frozen.
     SettleBeforeLeaving,
     /// A shop chooses how returns affect a coupon, and which referrers it pays.
     ShopRules,
     /// A shop can refund goods or an amount, also after the order has closed.
     PartialRefunds,
-    /// The ledger records who has paid a contract, and tells its owner.
+    /// The ledger records how much each account has paid to a smart contract, and notifies the
+    /// contract's owner of each payment with an event.
     ContractPayments,
-    /// A vote keeps the parameters with which it was opened.
+    /// A governance vote is decided under the parameters that applied when it opened, even if they
+    /// change before it closes.
     FixedVoteRules,
-    /// A loyalty card can be moved to a new hashed id only once for each of the merchant's member
-    /// secrets, so that two member numbers cannot both claim the card.
+    /// A loyalty card's id is a hash of its number, keyed with the merchant's secret. The card can
+    /// move to a new id only once for each such secret, so that two card numbers cannot both claim
+    /// it.
     OneMovePerSecret,
 }

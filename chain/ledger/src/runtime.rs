@@ -42,7 +42,8 @@ pub trait Runtime {
     /// transactions per day for free, so that no fee setting can lock them out.
     fn is_duty(&self, unsigned: &Unsigned) -> bool;
 
-    /// Returns the first protocol version that has a module. Before that, none of its transactions is free.
+    /// Returns the protocol version that introduced a module. Under earlier versions, no
+    /// transaction to that module counts as a free system transaction.
     fn since(&self, _module: u16) -> u16 {
         1
     }
@@ -62,7 +63,8 @@ pub trait Runtime {
         0
     }
 
-    /// Returns the work that the body pays for in advance, such as the limit of a contract's call.
+    /// Returns the execution cost that the transaction declares and pays for in advance, in units
+    /// of work. For a contract call, this is the call's work limit.
     fn declared_work(&self, _body: &Body) -> u64 {
         0
     }

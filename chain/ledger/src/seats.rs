@@ -13,8 +13,11 @@ use crate::state::{Overlay, StateError};
 const MAX_ADDRESS_BYTES: usize = 261;
 /// Number of past epochs whose validator sets are kept, to verify evidence of equivocation.
 pub const REMEMBERED: u64 = 7;
-/// Minimum time between rejoins, in milliseconds. A validator cannot prove that it lost its vote log, and one
-/// that keeps claiming so must not block the council's own changes.
+/// Minimum time between two requests to rejoin consensus after losing a vote log, in milliseconds.
+///
+/// Each request starts a validator set change, and only one change can be pending. The loss cannot
+/// be proven, so without this limit a validator could keep claiming it and block the council's
+/// changes.
 const MIN_REJOIN_INTERVAL_MS: u64 = 600_000;
 
 /// A pending change: the validator set of the next epoch.

@@ -15,13 +15,15 @@ pub struct Table<K, V> {
     types: PhantomData<fn(K) -> V>,
 }
 
-/// The key of an ordered table. Modules pack their sort fields into it, the most significant first.
+/// The key of a table whose entries can be scanned in order. A module packs the fields that it
+/// sorts by into the 128 bits, with the primary sort field in the highest bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position(pub u128);
 
 /// A value that selects an entry of a table.
 pub trait TableKey {
-    /// Returns the second half of the entry's state key.
+    /// Returns the last 16 bytes of the entry's 32-byte state key. The first 16 bytes identify the
+    /// table.
     fn suffix(&self) -> [u8; 16];
 }
 

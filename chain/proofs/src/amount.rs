@@ -403,8 +403,9 @@ mod tests {
         );
     }
 
-    /// An input of 1 cannot fund outputs that sum to 2^64 + 1. It does balance outputs of 2 and -1,
-    /// but -1 has no valid range proof.
+    /// Overflow cannot create money. With an input of 1, outputs that sum to 2^64 + 1 fail the
+    /// check that inputs equal outputs. Outputs of 2 and -1 pass that check, but -1 has no valid
+    /// range proof.
     #[test]
     fn sums_do_not_wrap() {
         let input = opening(1, 1);

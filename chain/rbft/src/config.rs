@@ -119,10 +119,12 @@ impl Config {
         (4 + numbers(4) + 1 + 8 + 64).saturating_add(quorum.saturating_mul(change))
     }
 
-    /// Returns the last sequence of the epoch if block `asked` requested a validator set change.
+    /// Returns the sequence at which the epoch ends, given that the block at sequence `asked`
+    /// requested a validator set change.
     ///
-    /// This is the first checkpoint boundary at least one window after `asked`, so no replica can vote beyond
-    /// it before learning of the change.
+    /// A replica may vote up to `window()` sequences ahead of its stable checkpoint. The epoch ends
+    /// at the first checkpoint boundary at least that far after `asked`, so no replica can vote
+    /// past the end before learning of the change.
     pub fn epoch_end(&self, asked: Sequence) -> Sequence {
         self.checkpoint_boundary_at_or_after(asked.plus(self.window()))
     }

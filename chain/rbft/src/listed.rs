@@ -138,7 +138,8 @@ impl<T: Proposed> SequenceMap<T> {
         let new = self.entries.get(&sequence).map(Proposed::proposal);
         if new != Some(old.proposal()) {
             self.batch_index.remove(old.proposal(), sequence);
-            // Restore the batches that both proposals list.
+            // Removing the old proposal from the batch index also removed the batches that it
+            // shares with the new proposal. Index the new proposal again to restore them.
             new.into_iter()
                 .for_each(|new| self.batch_index.add(new, sequence));
         }

@@ -135,7 +135,9 @@ mod tests {
         }
     }
 
-    /// The highest checkpoint and the highest view win, and null proposals fill the gaps.
+    /// The new view starts from the highest checkpoint in the `ViewChange` messages. At each later
+    /// sequence it repeats the proposal that was prepared in the highest view, or a null proposal
+    /// if none was prepared.
     #[test]
     fn new_view_repeats_possibly_committed_proposals() {
         let changes = [

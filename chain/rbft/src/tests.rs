@@ -314,8 +314,9 @@ fn idle_chain_advances_when_an_action_is_due() {
     );
 }
 
-/// All replicas restart with a full window executed and no stable checkpoint. They do not vote during
-/// recovery, so they must vote for those checkpoints afterwards: the full window allows no new block.
+/// All replicas restart after executing as many blocks as they may without a stable checkpoint.
+/// They cannot vote during recovery, so they must cast their checkpoint votes afterwards. Otherwise
+/// no checkpoint would become stable, and no further block could be proposed.
 #[test]
 fn full_window_becomes_stable_after_restart() {
     let mut cluster = Cluster::new();
@@ -679,7 +680,9 @@ fn starting_replica_does_not_vote_until_a_quorum_responds() {
     }
 }
 
-/// Clients skip a validator that is `negotiating`, but trust the state of one that is `locating`.
+/// A replica that is asking its peers for their checkpoints reports the status `negotiating` at
+/// startup, and `locating` later on. The difference matters because clients avoid a `negotiating`
+/// validator, but trust the state of a `locating` one.
 #[test]
 fn locating_reports_negotiating_only_at_startup() {
     let mut replica = isolated_replica(2, Durable::new(set(4)), None);

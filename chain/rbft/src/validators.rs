@@ -43,7 +43,8 @@ impl Encode for ValidatorSet {
     }
 }
 
-// A set read from disk is validated like one that execution produces.
+// Decode through `ValidatorSet::new`, so that a set read from disk gets the same validation as a
+// newly created one.
 impl<C> Decode<C> for ValidatorSet {
     fn decode<D: bincode::de::Decoder<Context = C>>(
         decoder: &mut D,

@@ -26,7 +26,8 @@ fn hash(bytes: &[u8]) -> String {
     Digest(*blake3::hash(bytes).as_bytes()).to_string()
 }
 
-/// Returns a certificate with dummy signatures. Only its vote is covered by an enclosing signature.
+/// Returns a certificate with dummy signatures. These do not affect the signed bytes of a message
+/// that contains the certificate, which include only the certificate's vote.
 fn dummy_certificate(vote: Vote) -> Certificate {
     Certificate {
         vote,

@@ -282,9 +282,11 @@ impl Context<'_, '_> {
                 .is_some_and(|terms| terms.freezable)
     }
 
-    /// Like [`Self::transfer`], for units that a module's account returns to their owner. This
-    /// works even if the merchant behind the asset is frozen, because the units do not change
-    /// owner. Internal and unstable.
+    /// Like [`Self::transfer`], but returns funds that the module's account `pot` has been keeping
+    /// for `owner`.
+    ///
+    /// A frozen merchant's points normally cannot move. This call moves them anyway, because their
+    /// owner does not change. Internal and unstable.
     #[doc(hidden)]
     pub fn return_to_owner(
         &mut self,
@@ -340,7 +342,7 @@ impl Context<'_, '_> {
     }
 
     /// Checks that `id` may receive a payment. Like [`Self::check_account`], but also accepts the
-    /// module accounts that the running module has requested by calling `pot` or `payee`.
+    /// module accounts that the running module has obtained from `pot` or `payable_module_account`.
     pub(super) fn check_recipient(&self, id: &AccountId) -> Result<(), Fault> {
         if self.pots.contains(id) || self.payees.contains(id) {
             Ok(())

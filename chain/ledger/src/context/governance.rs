@@ -18,7 +18,8 @@ use crate::protocol::{self, ModuleParameter, NEXT_MODULE_PARAMETERS, NEXT_PROTOC
 use crate::rules::Rule;
 use crate::seats::{NextSeats, Seats, SeatsError, is_address};
 
-/// The modules `keys`, `council` and `duties`.
+/// The ids of the system modules `keys`, `council` and `duties`, which may change account keys,
+/// validators and chain parameters.
 pub(super) const SYSTEM_MODULES: RangeInclusive<u16> = 3..=5;
 /// The module `members`, which grants permits to members and their staff.
 pub(super) const MEMBERS_MODULE: u16 = 8;
@@ -30,8 +31,9 @@ pub(crate) const GOV_MODULE: u16 = 16;
 pub(super) const RECOVERY_MODULE: u16 = 22;
 
 impl Context<'_, '_> {
-    /// Charges `STEP_WORK`, and checks that the caller is a system module or `gov`. For any other
-    /// module, the transaction fails and is rolled back, even if this error is ignored.
+    /// Charges `WORK_PER_LEDGER_OPERATION`, and checks that the caller is a system module or `gov`.
+    /// For any other module, the transaction fails and is rolled back, even if this error is
+    /// ignored.
     fn require_governance(&mut self) -> Result<(), Fault> {
         self.charge_and_authorize(|this| {
             SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE

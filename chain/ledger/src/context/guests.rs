@@ -7,9 +7,11 @@ use super::{Authority, Context};
 use crate::money;
 
 impl Context<'_, '_> {
-    /// Runs `guest` as if the module's account `name` had sent the transaction. No signer can be
-    /// debited meanwhile. A module that serves the guest's [call](Self::call) may call a third
-    /// module, as it could for any other sender.
+    /// Runs `guest`, such as a contract's code, as if the module's account `name` had sent the
+    /// transaction. While it runs, the transaction's real signers cannot be debited.
+    ///
+    /// A module that serves a [call](Self::call) normally cannot call another module. When `guest`
+    /// is the caller it can, just as if it were handling a transaction from any other sender.
     pub fn as_pot<T>(&mut self, name: &str, guest: impl FnOnce(&mut Self) -> T) -> T {
         let account = money::pot(self.module, name);
         let sender = replace(&mut self.sender, account);
@@ -28,11 +30,12 @@ impl Context<'_, '_> {
         result
     }
 
-    /// Charges `limit` up front, and runs `guest` with that work budget.
+    /// Runs `guest`, such as a contract's code, with an execution budget of `limit` units of work.
+    /// The transaction is charged the whole budget in advance.
     ///
-    /// Returns the guest's result and the work used, or `None` if a limit was exceeded. In that
-    /// case some of the guest's writes may be missing, so the caller must fail unless the guest
-    /// only reads.
+    /// Returns the result of `guest` and the work that it used, or `None` if this budget or the
+    /// transaction's own was exceeded. Some writes may then be missing, so the caller must fail the
+    /// transaction unless `guest` only reads.
     pub fn prepaid<T>(
         &mut self,
         limit: u64,

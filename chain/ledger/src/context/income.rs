@@ -37,8 +37,8 @@ impl Context<'_, '_> {
         Ok(())
     }
 
-    /// Returns the stream advanced to this block's time, if the predicate allows the module to
-    /// change it.
+    /// Loads the income stream, and releases the income that is due by this block's time. Fails if
+    /// there is no stream, or if `is_allowed` says that the running module may not change it.
     fn stream_for_update(
         &mut self,
         is_allowed: impl FnOnce(&Self, &Stream) -> bool,
@@ -115,8 +115,11 @@ impl Context<'_, '_> {
         Ok(())
     }
 
-    /// Stops the income of a module's account. From protocol 4 on, this also happens when a module pays the asset into an
-    /// account of its own; [`Self::set_deposited`] declares who earns instead.
+    /// Excludes a module's account from earning income on its balance.
+    ///
+    /// From protocol 4 on, an account is also excluded automatically when its module pays the
+    /// income-earning asset into it. The module can use [`Self::set_deposited`] to let the
+    /// depositors earn that income instead.
     ///
     /// # Errors
     ///

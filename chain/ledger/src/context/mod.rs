@@ -40,8 +40,8 @@ pub const TRANSACTION_WORK: u64 = 2 << 20;
 /// transaction. A byte of a receipt costs at least one unit of work, so this also bounds the size
 /// of a block's receipts.
 pub const BLOCK_WORK: u64 = 14 << 20;
-/// The fixed work of a transaction itself. On top of the fixed charges, each byte of a value or an
-/// event costs one unit.
+/// The execution cost that every transaction starts with, in units of work. Besides this and the
+/// fixed costs below, each byte of a state value or an event costs one unit.
 const BASE_WORK_PER_ACTION: u64 = 256;
 /// The execution cost of reading one state entry, in units of work.
 const WORK_PER_READ: u64 = 64;
@@ -78,7 +78,7 @@ pub struct Context<'a, 'b> {
     /// Dispatches a request to another module. It is `None` where such calls are forbidden: in the
     /// genesis, and while serving a call that may not nest.
     serve: Option<ModuleRequestHandler<'a>>,
-    /// Whether the module that serves the next call may call a third module.
+    /// Whether a module that the running module calls may in turn call another module.
     may_nest: bool,
     /// The result code of a failed call. The transaction then fails, whatever the caller returns.
     failed_call: Option<u16>,
@@ -126,7 +126,8 @@ pub(crate) struct ModuleOutcome {
     pub(crate) reason: Option<String>,
     pub(crate) details: Option<Vec<u8>>,
     pub(crate) work: u64,
-    /// See [`Context::appoint`].
+    /// The accounts to which the action gave a right or a duty, and which therefore get an
+    /// allowance; see [`Context::appoint`].
     pub(crate) appointed: Vec<AccountId>,
 }
 
@@ -216,7 +217,8 @@ impl Context<'_, '_> {
         self.protocol
     }
 
-    /// Whether the protocol in force has a rule. Internal and unstable.
+    /// Returns whether `rule` applies under the chain's current protocol version. Internal and
+    /// unstable.
     #[doc(hidden)]
     pub fn is_active(&self, rule: Rule) -> bool {
         rule.is_active(self.protocol)
@@ -436,15 +438,17 @@ impl Context<'_, '_> {
         }
     }
 
-    /// Emits a ledger event. Its work is included in the charge for the step that caused it.
+    /// Emits one of the ledger's own events, such as a transfer. This costs nothing extra, because
+    /// the charge for the operation that caused the event includes it.
     fn emit_ledger_event(&mut self, event: &LedgerEvent) {
         if self.is_active(Rule::LedgerEvents) {
             self.events.push(event.to_event());
         }
     }
 
-    /// Gives an account an allowance on a restricted chain, because the action gives the account a
-    /// right or a duty. Accounts that the action pays get an allowance without this call.
+    /// Records that the action gives `account` a right or a duty. On a restricted chain the account
+    /// then gets an allowance (a quota of free use), so that it can send transactions. An account
+    /// that the action pays gets an allowance without this call.
     pub fn appoint(&mut self, account: AccountId) {
         self.appointed.push(account);
     }

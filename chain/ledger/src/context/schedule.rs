@@ -40,8 +40,11 @@ impl Context<'_, '_> {
         self.schedule_at(Priority::System, None, at, payload);
     }
 
-    /// Like [`Self::schedule`]. From protocol 4 on, [`Self::cancel_named`] finds the action by its time and name, so the
-    /// module need not store a position. It runs after the unnamed actions of its time. Needs protocol 2.
+    /// Like [`Self::schedule`], but gives the action a name. Needs protocol 2.
+    ///
+    /// From protocol 4 on, [`Self::cancel_named`] finds the action by its time and name, so the
+    /// module need not store the action's position in the schedule. Among actions due at the same
+    /// time, named ones run after unnamed ones.
     pub fn schedule_named(
         &mut self,
         priority: Priority,

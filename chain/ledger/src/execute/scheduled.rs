@@ -24,7 +24,8 @@ const BASE_USER_ACTION_BUDGET: u64 = 32 << 10;
 const USER_ACTION_BUDGET_PER_TRANSACTION: u64 = 512;
 
 impl BlockExecution<'_> {
-    /// Runs the actions that are due, up to [`DUE_AT_ONCE`] and half of the block's work. Returns their receipts.
+    /// Runs the scheduled actions that are due, and returns their receipts. Stops after
+    /// [`DUE_AT_ONCE`] actions, or once they have used half of the block's execution budget.
     pub(super) fn run_due(&mut self, state: &mut Overlay<'_>) -> Vec<Receipt> {
         let mut receipts = Vec::new();
         let mut max_work = BLOCK_WORK / 2;

@@ -118,7 +118,8 @@ pub struct Simulated {
     pub outcome: Result<Receipt, Skipped>,
     /// Details of a failure that its code does not convey, such as the missing amount.
     pub reason: Option<String>,
-    /// See [`Context::attach_details`](crate::Context::attach_details).
+    /// Machine-readable data about the failure, in the runtime's encoding; see
+    /// [`Context::attach_details`](crate::Context::attach_details).
     pub details: Option<Vec<u8>>,
 }
 

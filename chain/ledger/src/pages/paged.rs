@@ -102,8 +102,9 @@ impl PagedState<'_> {
         Ok(KeyProof::new(siblings, leaves.into_iter().next()))
     }
 
-    /// Descends towards a key for at most `bits` bits, while `goes_on` accepts the subtree's leaf count.
-    /// Returns the siblings along the path, and the leaves of the subtree where it stopped.
+    /// Walks down the state tree along a key's path, for at most `bits` levels. Stops early when
+    /// `goes_on` returns false for the number of leaves in the current subtree. Returns the sibling
+    /// hashes along the path, and the leaves of the subtree where it stopped.
     #[expect(
         clippy::type_complexity,
         reason = "the tuple holds the two parts of a proof"

@@ -18,7 +18,8 @@ use crate::state::member::{ReplicaContext, injected};
 use crate::state::timers::Timers;
 use crate::state::view::CurrentView;
 
-/// Maximum number of batches forwarded in one round. A full round is followed by a pause of `resend_ms`.
+/// Maximum number of overdue batches that a replica forwards to its peers at once. After forwarding
+/// this many, it waits `resend_ms` before forwarding more.
 const MAX_BATCHES_FORWARDED_PER_ROUND: usize = 64;
 
 /// Result of checking for overdue batches.
@@ -52,7 +53,7 @@ impl BatchHandler<'_> {
         } else {
             QuotaAccount::Forwarded(from)
         };
-        // Only validators of the current epoch have a quota.
+        // A peer that is not a validator of the current epoch gets a batch quota of zero.
         let is_validator = self.member.durable().set.seat_of(&from).is_some();
         let quota = if is_validator {
             self.member.config().batches_per_seat
@@ -68,8 +69,9 @@ impl BatchHandler<'_> {
             OfferOutcome::Full | OfferOutcome::Known => return,
         }
 
-        // A missing batch has arrived, so ask only one peer per batch in the next fetch. A lagging
-        // replica always lacks some batches, and would otherwise end up fetching each batch from
+        // Each fetch round that yields nothing doubles the number of peers asked for a batch. A
+        // missing batch has now arrived, so go back to asking one peer. Without this reset, a
+        // lagging replica, which always lacks some batches, would end up fetching each batch from
         // every peer that has it.
         if self.is_needed_by_a_proposal(&digest) {
             self.batches.reset_failed_fetch_rounds();
@@ -94,8 +96,8 @@ impl BatchHandler<'_> {
             self.member.config().batches_per_seat,
         ) {
             OfferOutcome::New => self.member.push_output(Output::StoreBatch(digest, batch)),
-            // A known batch may already be committed. Its requests are ordered again only if they are
-            // resubmitted later.
+            // Also reject a batch that this replica already holds, because it may have been
+            // committed. Its requests are ordered again only if they are resubmitted later.
             OfferOutcome::Full | OfferOutcome::Known => {
                 self.member.push_output(Output::Busy(digest))
             }
@@ -244,7 +246,8 @@ impl BatchHandler<'_> {
             .set(self.member.now().plus(self.member.config().resend_ms));
         let (tries, round) = self.batches.next_fetch_round();
 
-        // Request all of them, so that an unavailable batch does not delay the others.
+        // Request all missing batches at once, so that an unavailable batch does not delay the
+        // others.
         let mut requests: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
         for digest in missing {
             let holders: Vec<Seat> = self.batches.peers_with_batch(&digest).collect();
@@ -320,7 +323,8 @@ impl BatchHandler<'_> {
         }
     }
 
-    /// Drops batches that were accepted over quota for a proposal, once no proposal lists them.
+    /// Drops the batches that exceeded their sender's quota and were accepted only because a
+    /// proposal needed them, if no proposal lists them any more.
     pub(crate) fn drop_over_quota(&mut self) {
         for digest in self.batches.over_quota_batches() {
             if !self.is_listed_in_a_proposal(&digest) {

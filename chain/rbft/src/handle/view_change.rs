@@ -101,8 +101,8 @@ impl ViewHandler<'_> {
             // The sender missed the `NewView`, so resend it.
             let durable = self.member.durable();
             if let Some(new_view) = durable.new_view.clone().filter(|_| begun)
-                // Respond only to the signer. Otherwise every relayed copy would trigger another response to
-                // it.
+                // Resend the `NewView` only if the `ViewChange` came directly from its signer.
+                // Otherwise every copy that another peer relays would trigger another response.
                 && durable.set.key(change.seat) == Some(from)
             {
                 self.member.send(To::One(*from), Message::NewView(new_view));

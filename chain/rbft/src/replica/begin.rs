@@ -21,8 +21,9 @@ impl Rbft {
     ) {
         self.recovery.set_nonce_seed(secret);
         self.schedule_epoch_end(change);
-        // Count the archived height from before the restart, in case all validators restart while the archive
-        // is unreachable.
+        // Record the archived height that this replica persisted before the restart as its current
+        // report. If all validators restart while the archive is unreachable, these persisted
+        // heights let the chain continue.
         self.archive_handler().record_own_height();
 
         let now = self.member.now();

@@ -37,8 +37,8 @@ pub struct Rbft {
     pub(crate) member: ReplicaContext,
     pub(crate) present: CurrentView,
     pub(crate) log: Log,
-    /// The voting conditions when every sequence in the log was last checked for a possible vote.
-    /// If the conditions change, every sequence is checked again.
+    /// The `VoteContext` from the last time that the replica scanned its whole log for votes to
+    /// cast. When the current context differs from this one, the whole log is scanned again.
     last_scan_context: Option<VoteContext>,
     pub(crate) batches: BatchTracker,
     pub(crate) proposer: Proposer,

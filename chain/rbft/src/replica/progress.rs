@@ -70,7 +70,8 @@ impl Rbft {
         self.stabilize_reached_checkpoint();
         self.timers.progress.stop();
 
-        // The other replicas have advanced during the transfer.
+        // The other replicas have advanced during the state transfer, so fetch the proposals and
+        // votes that this replica missed.
         self.recovery_handler().fetch_proposals_and_votes();
         self.sync_if_beyond_window();
     }
@@ -155,8 +156,9 @@ impl Rbft {
                 return;
             }
             Some(_) => {}
-            // This replica took no checkpoint at that block. All correct replicas choose the same
-            // blocks, so none of them signed the certificate.
+            // This replica took no checkpoint at the certificate's block, so ignore the
+            // certificate. All correct replicas take checkpoints at the same blocks, which means
+            // that no correct replica signed it.
             None => return,
         }
 

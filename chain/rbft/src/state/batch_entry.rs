@@ -14,11 +14,12 @@ use crate::signature::PublicKey;
 pub(crate) enum TimeoutStage {
     /// The batch has not timed out in this view.
     Fresh,
-    /// The batch timed out and was forwarded to the peers, but older batches of the same
-    /// `QuotaAccount` were still waiting.
+    /// The batch timed out and was forwarded to the peers. Older batches from the same source
+    /// (`QuotaAccount`) were still waiting, so the primary is not yet expected to propose it.
     Forwarded,
-    /// The batch timed out and was forwarded as the oldest of its `QuotaAccount`. A correct primary
-    /// takes batches from these accounts in turn, so it must propose this batch next.
+    /// The batch timed out and was forwarded while it was the oldest waiting batch from its source
+    /// (`QuotaAccount`). A correct primary takes batches from each source in turn, so it must
+    /// propose this batch next.
     First,
 }
 
@@ -40,7 +41,8 @@ pub(crate) enum QuotaAccount {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BatchEntry {
     pub(crate) account: QuotaAccount,
-    /// Position in the arrival order of all batches. Reassigned when the batch moves to another account.
+    /// The batch's position in the order in which all batches arrived. The batch gets a new
+    /// position when it is counted against a different `QuotaAccount`.
     pub(crate) turn: u64,
     pub(crate) stored: bool,
     pub(crate) waiting: TimeoutStage,
@@ -99,10 +101,12 @@ impl BatchEntry {
     }
 }
 
-/// An account, and a batch's position in the arrival order.
+/// Locates a batch in the queues: the source whose quota the batch counts against, and the batch's
+/// position in the arrival order.
 type QuotaQueueKey = (QuotaAccount, u64);
 
-/// Batch digests per account, in arrival order. Empty accounts are removed.
+/// One queue of batch digests for each source of batches, in arrival order. An empty queue is
+/// removed.
 pub(crate) type AccountQueues = BTreeMap<QuotaAccount, BTreeMap<u64, Digest>>;
 
 /// Indexes over the held batches.
@@ -151,8 +155,8 @@ impl BatchIndexes {
     }
 }
 
-/// Moves a batch from its old account and position to the new ones. `None` means that it is not
-/// queued.
+/// Removes a batch from the queue position `old`, and inserts it at `new`. `old` is `None` if the
+/// batch was not queued, and `new` is `None` if it should no longer be.
 fn requeue(
     queues: &mut AccountQueues,
     digest: Digest,

@@ -79,8 +79,9 @@ impl BatchTracker {
             .map_or(0, BTreeMap::len)
             >= quota;
         if let Some(held) = self.held.get(&digest) {
-            // The batch was accepted over quota only because a proposal lists it. Count it against
-            // this sender's quota now, so that it is kept even if that proposal is dropped.
+            // This batch was accepted earlier outside any quota, only because a proposal lists it.
+            // Its current sender has room in its quota, so count the batch there. It is then kept
+            // even if that proposal is dropped.
             if held.account == QuotaAccount::Lent && held.done_at.is_none() && !full {
                 self.arrival_counter += 1;
                 let turn = self.arrival_counter;
@@ -250,8 +251,9 @@ impl BatchTracker {
         self.indexes.ready.values().map(BTreeMap::len).sum()
     }
 
-    /// Picks up to `limit` batches for a proposal, round-robin over the accounts. Each is stored locally,
-    /// reported by enough validators, and neither proposed nor committed.
+    /// Picks up to `limit` batches for a proposal, taking one from each source's queue in turn.
+    /// Each batch is stored locally and by enough other validators, and is neither proposed nor
+    /// committed.
     pub(crate) fn choose_for_proposal(&self, limit: usize) -> Vec<Digest> {
         let mut queues: Vec<_> = self.indexes.ready.values().map(BTreeMap::values).collect();
         let mut chosen = Vec::new();
@@ -297,7 +299,8 @@ impl BatchTracker {
             .collect()
     }
 
-    /// Forgets the batches that were committed before they were stored, up to a stable checkpoint.
+    /// Prunes the list of batches whose block was committed before the batch reached this replica's
+    /// disk. Removes those committed at or below `up_to`, the stable checkpoint.
     pub(crate) fn prune_committed_before_stored(&mut self, up_to: Sequence) {
         self.committed_before_stored
             .retain(|_, sequence| *sequence > up_to);
@@ -334,9 +337,11 @@ impl BatchTracker {
         self.failed_fetch_rounds = 0;
     }
 
-    /// Starts a fetch round. Returns the number of consecutive fruitless rounds before it, and the round
-    /// number. The round number rotates the peer asked, so that an unresponsive peer is skipped even while
-    /// other batches arrive.
+    /// Starts another round of requests for missing batches. Returns how many rounds in a row have
+    /// brought no missing batch, and this round's number.
+    ///
+    /// The round number selects which peer is asked. It increases even while batches arrive, so an
+    /// unresponsive peer is not asked forever.
     pub(crate) fn next_fetch_round(&mut self) -> (u32, usize) {
         let before = (self.failed_fetch_rounds, self.fetch_rounds);
         self.failed_fetch_rounds = self.failed_fetch_rounds.saturating_add(1);

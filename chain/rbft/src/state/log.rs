@@ -68,8 +68,9 @@ impl Log {
             .is_some_and(|slot| slot.proposal.is_some())
     }
 
-    /// Sets the proposal at its sequence, and returns the previous one. There may be one if another process
-    /// with this replica's key has proposed.
+    /// Stores a proposal at its sequence, and returns the proposal that it replaces, if any. The
+    /// sequence can already be taken if a second process that uses this replica's key has sent a
+    /// proposal.
     pub(crate) fn set_proposal(&mut self, digest: Digest, proposal: Proposal) -> Option<Proposal> {
         let sequence = proposal.sequence;
         let slot = self.slots.entry(sequence).or_default();

@@ -48,7 +48,7 @@ pub(crate) struct ReplicaContext {
 }
 
 impl ReplicaContext {
-    /// Creates a member from its key and durable state.
+    /// Creates the context from the replica's configuration, signing key and persisted state.
     pub(crate) fn new(
         chain: ChainId,
         config: Config,

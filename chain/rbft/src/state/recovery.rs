@@ -120,13 +120,14 @@ impl Recovery {
         is_behind
     }
 
-    /// Records that the peers are being asked about a gap. Returns false if they were already asked since the
-    /// last executed block.
+    /// Records that the replica is asking its peers about a block that it lacks although later
+    /// blocks are committed. Returns false if it has already asked since it last executed a block.
     pub(crate) fn try_start_gap_query(&mut self) -> bool {
         !std::mem::replace(&mut self.has_queried_gap, true)
     }
 
-    /// Allows the peers to be asked about a gap again, after a block was executed.
+    /// Called after a block is executed. Allows the replica to ask its peers about a missing block
+    /// again.
     pub(crate) fn on_progress(&mut self) {
         self.has_queried_gap = false;
     }

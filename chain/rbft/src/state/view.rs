@@ -14,9 +14,10 @@ const TIMEOUTS_BEFORE_JOINING_MINORITY: u64 = 5;
 /// doubles for each such view change joined recently, so that one faulty validator cannot force
 /// frequent view changes.
 const MAX_PATIENCE_DOUBLINGS: u32 = 5;
-/// The wait before joining a minority's view change returns to its initial length after this many
-/// request timeouts without a join. This is twice the longest wait, so that a validator gains
-/// nothing by requesting view changes continuously.
+/// A replica joins a view change that fewer than F + 1 validators request only after a delay, which
+/// doubles with each such join. The delay is reset after this many request timeouts without a join.
+/// That is twice the longest delay, so a validator that requests view changes continuously never
+/// causes a reset.
 const TIMEOUTS_BEFORE_PATIENCE_RESETS: u64 =
     2 * (TIMEOUTS_BEFORE_JOINING_MINORITY << MAX_PATIENCE_DOUBLINGS);
 /// Maximum number of times that the view timeout doubles.

@@ -50,7 +50,8 @@ fn batch_is_charged_to_its_sender() {
         OfferOutcome::New
     );
 
-    // A batch accepted only for a proposal stays once it is charged to a validator's account.
+    // A batch that was accepted outside any quota, because a proposal lists it, is kept once it
+    // counts against a validator's quota.
     batches.accept_over_quota(digest(5));
     batches.mark_stored(&digest(5), Time(0), Time(1));
     assert_eq!(
@@ -60,8 +61,8 @@ fn batch_is_charged_to_its_sender() {
     assert_eq!(batches.over_quota_batches(), []);
 }
 
-/// The primary serves the accounts round-robin, so it is not at fault for a batch that has others ahead of it
-/// in its account.
+/// The primary takes one batch from each sender's queue in turn. It is therefore not blamed for an
+/// overdue batch while older batches wait in the same queue.
 #[test]
 fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     let a = [1; 32];
@@ -84,7 +85,8 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     };
 
     assert_eq!(overdue(&mut batches, 9, 9), []);
-    // Round-robin over the accounts; the rest follow in the next call.
+    // Overdue batches are taken from each sender's queue in turn. Those beyond the limit are
+    // returned by the next call.
     assert_eq!(
         overdue(&mut batches, 10, 3),
         [(0, false), (3, false), (1, false)]
@@ -92,8 +94,8 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     assert_eq!(overdue(&mut batches, 10, 3), [(2, false)]);
 
     batches.mark_executed(&digest(0), Sequence(1));
-    // The second batch of `a` has only just become the oldest. The batch of `b` was the oldest both
-    // times.
+    // The primary is blamed only for a batch that led its queue at two timeouts in a row. That is
+    // true of the batch from `b`, but the second batch from `a` has only just reached the front.
     assert_eq!(
         overdue(&mut batches, 20, 9),
         [(1, false), (3, true), (2, false)]
@@ -111,7 +113,8 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     );
 }
 
-/// Only the most recent reports are kept, and only for uncommitted batches.
+/// Peers announce which batches they have stored. Only each peer's latest announcements are kept,
+/// and only for uncommitted batches.
 #[test]
 fn old_and_committed_batch_reports_are_dropped() {
     let mut batches = BatchTracker::new(2);
@@ -136,7 +139,8 @@ fn old_and_committed_batch_reports_are_dropped() {
         "nobody cares for what is committed"
     );
 
-    // This replica counts itself as soon as the batch is on disk, also after a restart.
+    // This replica counts as one of the validators that have the batch as soon as the batch is on
+    // its disk, including when it is found there after a restart.
     batches.restore(digest(2), None, Time(0), Time(1));
     assert_eq!(known(&batches), [0, 1, 1, 1]);
 }

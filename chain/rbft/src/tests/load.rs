@@ -2,8 +2,9 @@
 
 use super::*;
 
-/// A block costs the same number of votes however many batches it has. Only a full proposal may exceed the
-/// pipeline depth.
+/// A block needs the same number of votes however many batches it has. So while the maximum number
+/// of proposals is in flight, the primary collects batches, and sends a further proposal only if it
+/// is full.
 #[test]
 fn batches_share_a_block_while_the_pipeline_is_full() {
     for (max_batches, wanted) in [(64, vec![1, 1, 7]), (3, vec![1, 1, 3, 3, 1])] {
@@ -31,7 +32,9 @@ fn batches_share_a_block_while_the_pipeline_is_full() {
     }
 }
 
-/// Each peer that is asked sends the whole batch, so the fan-out grows only while no batch arrives.
+/// Every peer that is asked for a missing batch sends the whole batch. While batches keep arriving,
+/// the replica therefore asks one peer at a time, in rotation. It asks more peers at once only when
+/// none arrives.
 #[test]
 fn fetch_rotates_holders_while_batches_arrive() {
     let mut replica = isolated_replica(2, Durable::new(set(4)), None);

@@ -99,8 +99,9 @@ fn new_view_lists_only_batches_the_primary_has() {
     );
 }
 
-/// The view starts after a checkpoint that this replica has not reached. No correct replica votes below it in
-/// this view, and storing such votes would fill a second window.
+/// A new view starts from a checkpoint that this replica has not reached. The replica discards
+/// votes below that checkpoint: no correct replica casts them in this view, and keeping them could
+/// double the size of its log.
 #[test]
 fn votes_below_the_view_start_are_discarded() {
     let mut replica = isolated_replica(10, Durable::new(set(4)), None);

@@ -15,7 +15,8 @@ use super::views::accounts;
 pub enum Sight {
     /// The transaction, its receipt and their proof.
     Whole,
-    /// Only what [`Viewer::own_part`] keeps, because the rest concerns other recipients.
+    /// Only the part of the receipt that concerns the caller's own accounts; see
+    /// [`Viewer::own_part`]. The rest concerns other recipients.
     OwnPart,
     /// Only the fact that the transaction is in a block.
     Nothing,

@@ -41,7 +41,7 @@ impl Viewer {
     }
 }
 
-/// Who may see an action besides its parties.
+/// Who may see an action, in addition to the accounts that take part in it.
 pub(crate) struct Visibility {
     pub(crate) audience: Audience,
     /// Whether the action has recipients that must not see each other.

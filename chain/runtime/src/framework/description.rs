@@ -11,7 +11,8 @@ use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, AssetId, show_key};
 use wmall_rbft::{PublicKey, Time};
 
-/// A value in a sentence.
+/// A typed value, such as an amount or an account, that fills a placeholder in the template of a
+/// `Message`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -35,7 +36,8 @@ pub enum Part {
         #[serde(with = "Decimal")]
         units: u64,
     },
-    /// An amount or a price whose decimals and unit the protocol fixes.
+    /// An amount or a price that carries its own number of decimals and unit name. The protocol
+    /// fixes both, so no asset needs to be looked up.
     Quantity {
         #[serde(with = "Decimal")]
         units: u64,
@@ -50,9 +52,9 @@ pub enum Part {
     Asset(AssetId),
     /// Milliseconds since the Unix epoch.
     Time(u64),
-    /// Words with their own template.
+    /// A nested message, whose template can be translated separately.
     Phrase(Message),
-    /// Several values, which English separates with commas.
+    /// A list of values. The English rendering separates them with commas.
     List(Vec<Part>),
 }
 
@@ -159,7 +161,8 @@ pub fn show_trimmed(units: u64, decimals: u8) -> String {
     }
 }
 
-/// Formats a part in a front end's own way, or returns `None` for the plain form.
+/// A callback with which a front end formats a `Part` in its own way. It returns `None` to use the
+/// default format.
 pub type Style<'a> = dyn FnMut(&Part) -> Option<String> + 'a;
 
 impl Part {

@@ -19,7 +19,7 @@ pub struct ResultCode {
     pub error_code: &'static str,
     /// The cause, in words.
     pub meaning: Cow<'static, str>,
-    /// What to try.
+    /// Advice for the user on how to resolve the failure.
     pub hint: &'static str,
 }
 

@@ -62,7 +62,8 @@ pub(crate) fn ensure(holds: bool, error: impl Into<Failure>) -> Outcome {
     if holds { Ok(()) } else { Err(error.into()) }
 }
 
-/// Fails with [`Code::OutOfBounds`] and the reason `rule`, unless the rule `holds`.
+/// Checks a limit on an action's input. If `holds` is false, fails with [`Code::OutOfBounds`], and
+/// records the text `rule` as the reason.
 pub(crate) fn require(context: &mut Context<'_, '_>, holds: bool, rule: &str) -> Outcome {
     if holds {
         Ok(())
@@ -175,17 +176,20 @@ pub(crate) fn position_in_group(group: u32, item: u128) -> Position {
     Position(u128::from(group) << 96 | item & u128::MAX >> 32)
 }
 
-/// Returns the positions of a group's items, starting at `item`.
+/// Returns the range of table keys to scan for one group of entries, such as one merchant's staff.
+/// The range starts at the entry numbered `item`, and ends at the group's last possible key.
 pub(crate) fn group_range_from(group: u32, item: u64) -> std::ops::RangeInclusive<u128> {
     position_in_group(group, item.into()).0..=position_in_group(group, u128::MAX).0
 }
 
-/// Returns the group of a [`position_in_group`].
+/// Extracts the group's number, such as a merchant's id, from a table key that
+/// [`position_in_group`] built.
 pub(crate) fn group_of(at: Position) -> Position {
     Position(at.0 >> 96)
 }
 
-/// Adds `units` to a day's total, which restarts each UTC day. Returns false if that exceeds `limit`.
+/// Adds `units` to the daily total `used`, which is first reset if `day` is no longer the current
+/// UTC day. If the new total would exceed `limit`, adds nothing and returns false.
 pub(crate) fn try_add_to_daily_total(
     day: &mut u64,
     used: &mut u64,
@@ -237,7 +241,8 @@ pub(crate) fn pay(
     }
 }
 
-/// Counts the deadlines with less than half of `period_s` left.
+/// Counts the deadlines for which more than half of the allowed time has passed by `now_ms`.
+/// `period_s` is the allowed time, in seconds.
 pub(crate) fn count_deadlines_past_halfway(
     deadlines_ms: &[u64],
     period_s: u64,

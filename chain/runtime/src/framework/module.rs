@@ -31,9 +31,9 @@ pub(crate) trait Module: Sync {
     /// Whether clients can list the module's events by their topic. These topics share one
     /// namespace with the topics of the `records` module.
     const HAS_TOPICS: bool = false;
-    /// Whether [`Action::claim`] can return a claim.
+    /// Whether any of the module's actions carries a zero-knowledge proof; see [`Action::claim`].
     const HAS_PROOFS: bool = false;
-    /// Whether the module has actions for the council.
+    /// Whether any of the module's actions is a governance decision, which the council sends.
     const HAS_DECISIONS: bool = false;
     /// Whether the module's requests to other modules are [`ProposalRequest`]s.
     const ENACTS_PROPOSALS: bool = false;
@@ -91,7 +91,8 @@ pub(crate) trait Module: Sync {
         Ok(0)
     }
 
-    /// See [`wmall_ledger::Runtime::declared_work`].
+    /// Returns the execution cost that an encoded action pays for in advance; see
+    /// [`wmall_ledger::Runtime::declared_work`].
     fn declared_work(_payload: &[u8]) -> u64 {
         0
     }
@@ -118,7 +119,8 @@ pub(crate) trait Module: Sync {
         Vec::new()
     }
 
-    /// Returns the account for which the module issues an asset.
+    /// If this module issues the asset on another account's behalf, returns that account, such as
+    /// the merchant behind a loyalty point.
     fn owner_of(_: AssetId, _: Reader<'_>) -> Result<Option<AccountId>, StateError> {
         Ok(None)
     }
@@ -140,8 +142,9 @@ pub(crate) trait Action: 'static {
     /// Describes the action. `done` is its receipt, if it has succeeded.
     fn describe(&self, done: Option<&Receipt>) -> Description;
 
-    /// Returns the text of the JSON fields `act` and `summary`. The modules of protocol 1 keep their first wording,
-    /// because programs of that release have no other view of an action.
+    /// Returns the one-line description of the action for the JSON fields `act` and `summary`. The
+    /// modules of protocol 1 must not change this wording, because it is the only form in which
+    /// programs written for that release can read an action.
     fn summary(&self) -> String {
         self.describe(None).in_tense(false).render(&mut |_| None)
     }
@@ -180,8 +183,9 @@ pub(crate) trait Action: 'static {
         false
     }
 
-    /// Whether the action continues something that was already paid for or permitted. A restricted chain lets it add
-    /// state, so the module must bound how often it can succeed.
+    /// Whether the action is a later step of a process whose first step needed a fee or a permit. A
+    /// restricted chain lets such an action add state entries for free, so the module must limit
+    /// how often it can succeed.
     fn is_follow_up(&self) -> bool {
         false
     }
@@ -191,9 +195,11 @@ pub(crate) trait Action: 'static {
         false
     }
 
-    /// Returns the account that the action pays on another chain. If that is not the sender, the
-    /// action is never exempt from needing an allowance, because each new account would bring daily
-    /// exemptions of its own.
+    /// Returns the account that the action pays on another chain.
+    ///
+    /// If that is not the sender, the action always uses the sender's allowance (its quota of free
+    /// use), and cannot use a daily exemption. Otherwise an exempt payment could create a new
+    /// account, which would get exemptions of its own.
     fn remote_payee(&self) -> Option<AccountId> {
         None
     }
@@ -215,8 +221,10 @@ pub(crate) trait Action: 'static {
         None
     }
 
-    /// Returns what the proof claims on this chain. The ledger verifies it before [`Module::run`], without the state, so
-    /// that function must compare the claim's inputs with the state.
+    /// Returns the statement that the action's zero-knowledge proof must prove on this chain.
+    ///
+    /// The ledger verifies the proof before [`Module::run`], without reading the state. `run` must
+    /// therefore check that the statement's inputs match the state.
     fn claim(self, _chain: &[u8; 32], _: Binding) -> Option<ProofClaim>
     where
         Self: Sized,
@@ -230,7 +238,8 @@ pub(crate) trait Action: 'static {
         None
     }
 
-    /// Whether the council loses this action when it hands over its powers.
+    /// Whether the council may no longer send this action once it has handed its powers to the
+    /// members' association.
     fn is_power(&self) -> bool {
         self.electorate().is_some()
     }
@@ -262,9 +271,10 @@ impl<K: TableKey, V: Encode + Decode<()>> AnyTable for Table<K, V> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Electorate {
-    /// Two thirds of the seats: a protocol matter.
+    /// The validators decide, and two thirds of them must agree. Used for matters of the protocol.
     Seats,
-    /// A majority of the voting weight, with a quorum: a community proposal.
+    /// The members decide by a majority of their voting weight, and a quorum must take part. Used
+    /// for community proposals.
     Weight,
 }
 
@@ -281,11 +291,11 @@ pub(crate) enum ProposalRequest {
 /// The modules' sections of a genesis, by module name.
 pub type Sections = std::collections::BTreeMap<String, serde_json::Map<String, Value>>;
 
-/// The scheduled action of a module that has none.
+/// A placeholder type for modules that never schedule an action.
 #[derive(Decode)]
 pub(crate) enum NoScheduledAction {}
 
-/// The query of a module that has none.
+/// A placeholder type for modules that have no queries.
 #[derive(Deserialize, JsonSchema)]
 pub(crate) enum NoQuery {}
 
@@ -301,7 +311,7 @@ impl ModuleQuery for NoQuery {
     }
 }
 
-/// The genesis section of a module that has none.
+/// A placeholder type for modules that have no section in the genesis file.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NoSection {}

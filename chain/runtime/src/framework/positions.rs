@@ -20,11 +20,12 @@ const MAX_LISTED_POSITIONS: usize = 1000;
 /// create these, and must not be able to crowd out the account's own positions.
 const MAX_INCOMING_POSITIONS: usize = 100;
 
-/// The money that a module keeps for others, and the debts that it records.
+/// Lists a module's positions: funds that the module keeps on an account's behalf, such as a
+/// deposit, and debts that an account owes.
 pub(crate) trait Positions {
     const ACCOUNTS: &[ModuleAccount] = &[];
 
-    /// Adds the positions in this module of the accounts that `listing` covers.
+    /// Adds to `listing` every amount that its selected accounts hold or owe in this module.
     fn list(listing: &mut PositionCollector<'_>) -> Read<()>;
 
     /// Returns what an account must settle before it can leave the consortium.
@@ -73,7 +74,8 @@ impl ModuleAccount {
     }
 }
 
-/// An action with which an account ends a position.
+/// The action that an account can send to get back funds that a module keeps for it, or to pay a
+/// debt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ClosingAction {
@@ -102,18 +104,21 @@ pub struct OpenPosition {
     pub description: Message,
     /// The asset.
     pub asset: AssetId,
-    /// The amount. It is 0 for a hidden note.
+    /// The amount, in the asset's smallest unit. It is 0 for a shielded note, whose amount is
+    /// hidden.
     #[serde(with = "Decimal")]
     pub units: u64,
     /// Whether the account owes the amount.
     pub is_debt: bool,
-    /// Whether the amount is on its way to another party. A recovered account should review it.
+    /// Whether the amount is a pending payment to another party. An owner who has recovered the
+    /// account after its key was stolen should review such payments.
     pub is_outgoing: bool,
     /// Whether the amount is on its way to the account, and still belongs to the payer.
     pub is_incoming: bool,
     /// The account's own next step towards getting the amount back, or settling the debt.
     pub action: Option<ClosingAction>,
-    /// When the position ends or advances by itself, in milliseconds since the Unix epoch.
+    /// The time at which the ledger automatically closes this position or moves it to its next
+    /// stage, in milliseconds since the Unix epoch.
     pub due_ms: Option<u64>,
 }
 
@@ -191,7 +196,8 @@ pub(crate) struct PositionCollector<'a> {
     /// The users' scheduled actions, which are read once for all modules.
     schedule: Option<Vec<ScheduledAction>>,
     found: OpenPositions,
-    /// The sum of the positions in each module account and asset.
+    /// For each module account and asset, the total that the account should be keeping for users.
+    /// An audit compares this with the account's balance.
     totals: BTreeMap<(AccountId, AssetId), u128>,
 }
 
@@ -281,8 +287,8 @@ impl<'a> PositionCollector<'a> {
             .collect())
     }
 
-    /// Adds a position of `owner` whose units are in the account `kept_in`. Skips a position of 0
-    /// units.
+    /// Records that the module account `kept_in` keeps an amount for `owner`, and adds that amount
+    /// to the audit's totals. Does nothing if the amount is 0.
     pub(crate) fn add(&mut self, owner: AccountId, kept_in: AccountId, position: OpenPosition) {
         if position.units > 0 {
             let total = self.totals.entry((kept_in, position.asset)).or_default();

@@ -17,7 +17,8 @@ pub(crate) enum ProofClaim {
 }
 
 impl ProofClaim {
-    /// See [`wmall_ledger::Runtime::proof_weight`].
+    /// Returns the cost of verifying the proof, measured in signature checks; see
+    /// [`wmall_ledger::Runtime::proof_weight`].
     pub(crate) fn weight(&self) -> u32 {
         match self {
             Self::Range(claim) => RANGE_PROOF_WEIGHT_PER_AMOUNT.saturating_mul(

@@ -86,9 +86,10 @@ impl Runtime for Modules {
                 false => None,
             };
 
-            // Run the action even if the council has handed over the power to take it, and only
-            // then reject it. A simulation thus reports the action's own errors before someone puts
-            // it in a proposal.
+            // After the council has handed its powers to the association, it may no longer send
+            // some actions directly. Run such an action first, and reject it afterwards. A
+            // simulation then reports the action's own errors, so it can be checked before it goes
+            // into a proposal.
             (module.run)(&body.payload, context)?;
             overruled
                 .filter(|_| action(body).is_some_and(|action| action.is_power()))

@@ -70,7 +70,9 @@ pub fn outgoing(body: &Body, asset: AssetId) -> u64 {
     action(body).map_or(0, |action| action.outgoing(asset))
 }
 
-/// Returns the cost of a body's proof and declared work, for [`wmall_ledger::FeeRule::with_proof`].
+/// Returns the extra fee for verifying a transaction's zero-knowledge proof and for its prepaid
+/// execution, as a multiple of a plain transfer's fee. Pass it to
+/// [`wmall_ledger::FeeRule::with_proof`].
 pub fn surcharge(body: &Body) -> u32 {
     Modules
         .proof_weight(body)
@@ -92,7 +94,8 @@ pub fn decode_event(event: &Event) -> Option<(&'static str, Value)> {
     Some((module.name, (module.event_json)(&event.data)?))
 }
 
-/// Whether a body's module has actions for the council.
+/// Returns whether `body` is addressed to a module that has governance actions, which the council
+/// sends.
 pub fn has_decisions(body: &Body) -> bool {
     find_module(body.module).is_ok_and(|module| module.has_decisions)
 }

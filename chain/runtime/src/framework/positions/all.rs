@@ -48,7 +48,8 @@ pub(crate) fn first_underfunded_account(
     state: Reader<'_>,
     members: &[AccountId],
 ) -> Read<Option<(AccountId, AssetId)>> {
-    // Use time 0, so that nothing accrues beyond what the state records.
+    // Pass 0 as the current time, so that amounts that grow over time are counted only as far as
+    // the state has recorded them.
     let mut listing = PositionCollector::new(state, OwnerFilter::All(members), 0)?;
     for module in Modules::ALL {
         (module.list_positions)(&mut listing)?;

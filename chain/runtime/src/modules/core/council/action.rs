@@ -126,9 +126,10 @@ pub enum Act {
     },
     /// Sets module parameters by name, with effect from the next epoch. The others keep their values.
     ModuleParameters(#[serde(with = "DecimalPairs")] Vec<(String, u64)>),
-    /// Grants or withdraws the permission to grow the state of a restricted chain for free, and to sponsor others.
+    /// Grants or withdraws an account's permit. On a restricted chain, a permit lets the account
+    /// add entries to the state without a fee, and sponsor other accounts' use of the chain.
     Permit {
-        /// The account concerned.
+        /// The account that gains or loses the permit.
         account: AccountId,
         /// Whether it has the permission from now on.
         permitted: bool,

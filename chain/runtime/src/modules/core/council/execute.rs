@@ -13,8 +13,9 @@ pub(super) fn upgrade_protocol(
     support: &[Support],
     context: &mut Context<'_, '_>,
 ) -> Outcome {
-    // Under protocol 1, some validators may not know this action. They fail it as `Malformed`, so
-    // every failure must have that code.
+    // Under protocol 1, some validators may run a release that cannot decode the upgrade action,
+    // and they fail it as `Malformed`. All validators must produce the same receipt, so every
+    // failure must have that code.
     let current = context.protocol();
     let fail = |failure: Failure| {
         if current == 1 {
@@ -33,9 +34,10 @@ pub(super) fn upgrade_protocol(
         return Err(context.reject(fail(Code::OutOfBounds.into()), reason));
     }
 
-    // Once the council has handed over its powers, two thirds of the validators decide on an
-    // upgrade. Tolerate up to F missing announcements then, so that a single validator cannot block
-    // the upgrade.
+    // Normally every validator must announce that it supports the new version. Once the council has
+    // handed over its powers, two thirds of the validators decide on an upgrade instead. Up to F
+    // announcements (the number of tolerated faults) may then be missing, so that a single
+    // validator cannot block the upgrade.
     let keys = context.seats().keys;
     let mut tolerated = if has_council_handed_over(context) {
         faulty(keys.len())

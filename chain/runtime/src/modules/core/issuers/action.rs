@@ -19,7 +19,7 @@ pub enum Act {
         name: String,
         /// Number of decimal places for display, at most [`MAX_DECIMALS`](crate::assets::MAX_DECIMALS).
         decimals: u8,
-        /// The symbol, the cap and the option to freeze.
+        /// The asset's symbol, its maximum supply, and whether its issuer may freeze accounts.
         terms: AssetTerms,
     },
     /// Gives a symbol to an asset that has none. Such an asset has no cap and is not freezable.

@@ -14,8 +14,9 @@ pub(super) const NAME: &str = "members";
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// The council admits a member, or replaces its details and makes it active. `deposit` is a merchant's first
-    /// requirement, in units of POINT.
+    /// The council admits a member to the consortium, or replaces an existing member's details and
+    /// makes it active. `deposit` is the amount that a merchant must initially deposit, in units of
+    /// POINT.
     Admit {
         account: AccountId,
         name: String,
@@ -34,9 +35,11 @@ pub enum Act {
     },
     /// A merchant removes a staff key.
     Dismiss { account: AccountId },
-    /// An account with a permit raises another account's allowance to `units`, within its daily quota.
+    /// Raises the allowance of `account`, its quota of free use on a restricted chain, to `units`.
+    /// The sender needs a permit, and can grant only a limited number of units per day.
     Sponsor { account: AccountId, units: u32 },
-    /// A member ends its own membership. A merchant's deposit covers its points for the claim period.
+    /// A member ends its own membership. If it is a merchant, its deposit keeps backing its loyalty
+    /// points during the claim period, in which customers can still claim the points' value.
     Leave,
     /// The council grants or withdraws a member's right to sell reports on the shops that opt in.
     SetDataProvider {

@@ -94,8 +94,9 @@ pub(super) enum Request {
     Refill(AccountId),
 }
 
-/// Gives an account a permit. Grants are counted, because an account can be a member and work for
-/// several merchants.
+/// Gives an account a permit to use a restricted chain without fees. The permit is reference
+/// counted, because the account may get it once as a member and again from each merchant that
+/// employs it.
 fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     // Do not use `check_account`, which rejects accounts that take no plain transfers. A contract
     // has such an account, but may still serve as a merchant's till.
@@ -137,8 +138,8 @@ fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome
 /// its points' value.
 fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let now_ms = context.time.0;
-    // A successor chain can skip protocol 4, so the migration can reach this under protocol 5,
-    // where a suspension is stored as a freeze.
+    // A chain that continues an older chain can skip protocol 4. The protocol 4 migration then runs
+    // this code under protocol 5, where a suspension must be stored as a freeze.
     if context.is_active(Rule::Freezes) && member.status == Status::Suspended {
         return freezes::freeze(context, &member.account, false);
     }
@@ -456,7 +457,8 @@ pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bo
         && require_member(context, account).is_ok_and(|member| member.is_frozen(context))
 }
 
-/// Whether payments that an account has arranged must stop, because its key or its membership is suspended.
+/// Returns whether the ledger has frozen the account, or the account belongs to a suspended member.
+/// In both cases, payments that the account arranged earlier must not be made.
 pub(crate) fn is_frozen(context: &Context<'_, '_>, account: &AccountId) -> bool {
     context.is_suspended(account) || is_suspended(context, account)
 }

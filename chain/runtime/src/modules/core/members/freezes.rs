@@ -9,8 +9,9 @@ use super::state::{DEPARTURE_TIMES_MS, Member, Status};
 use crate::modules::prelude::*;
 use crate::points::PROGRAMS;
 
-/// Freezes a member and its points. If the member is already frozen, its current key is locked out
-/// again.
+/// Freezes a member's account and its loyalty points. Unless `has_new_key` is set, the account's
+/// current key can no longer send transactions, even if that key was installed after an earlier
+/// freeze.
 pub(super) fn freeze(
     context: &mut Context<'_, '_>,
     account: &AccountId,

@@ -21,11 +21,13 @@ pub(crate) enum Query {
     Members { from: u32 },
     /// The staff of a merchant that have the right `till` or `finance`. `all_staff` has the others too.
     Staff(AccountId),
-    /// The merchants that an account works for, and whether it governs.
+    /// The merchants that have the account on their staff, and whether the account has a governance
+    /// role as an arbiter or a council member.
     Offices(AccountId),
     /// What is left of an account's allowance, or null if it needs none.
     Allowance(AccountId),
-    /// Whether `key` is a key of `author`, who is `account` itself or on its staff, and neither is suspended.
+    /// Whether `key` may sign on behalf of `account`. The key must belong to `author`, which must
+    /// be `account` itself or one of its staff. Neither account may be suspended.
     Signs {
         account: AccountId,
         author: AccountId,
@@ -34,8 +36,9 @@ pub(crate) enum Query {
     },
     /// All staff of a merchant. A later release may add rights.
     AllStaff(AccountId),
-    /// Like `signs`, but for an earlier time. It covers the keys and staff that were removed under
-    /// protocol 5.
+    /// Like `signs`, but asks whether the key was allowed to sign at the time `at_ms`. Keys and
+    /// staff that have since been removed are recognised only if they were removed under protocol
+    /// 5.
     Signed {
         account: AccountId,
         author: AccountId,
@@ -47,7 +50,8 @@ pub(crate) enum Query {
     Positions { account: AccountId, at_ms: u64 },
     /// The frozen members, including those that are revoked.
     Frozen,
-    /// The ids of the chains that this one has succeeded, in hexadecimal. Their messages and vouchers still count.
+    /// The ids of the earlier chains that this chain continues, in hexadecimal. Messages and
+    /// vouchers signed for those chains remain valid here.
     Predecessors,
 }
 

@@ -13,8 +13,8 @@ pub const MEMBERS: Table<AccountId, Member> = Table::new(MEMBERS_MODULE, "member
 /// The members' accounts, by id.
 pub(crate) const MEMBER_ACCOUNTS_BY_ID: Table<Position, AccountId> =
     Table::new(MEMBERS_MODULE, "roster");
-/// The accounts of the data providers, by member id. This is a table because clients of 0.2.0 could
-/// not decode a new [`Role`].
+/// The accounts of the members that may sell reports on shops, by member id. They are listed here
+/// instead of having a [`Role`], because clients of release 0.2.0 could not decode a new role.
 pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> =
     Table::new(MEMBERS_MODULE, "data-providers");
 /// The time at which each revoked member left. Needs protocol 4.
@@ -37,24 +37,26 @@ pub(super) const PERMIT_GRANT_COUNTS: Table<AccountId, (u32, bool)> =
 pub(super) const STAFF_PERMITS_WITHDRAWN: Table<AccountId, bool> =
     Table::new(MEMBERS_MODULE, "idle_staff");
 
-/// A kind of business.
+/// The role of a member in the consortium, which determines what it may do. A member can have
+/// several roles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "MemberRole")]
 pub enum Role {
-    /// Awards its own points.
+    /// A business that issues its own loyalty points and awards them to customers.
     Merchant,
     /// Exchanges money for POINT.
     Gateway,
-    /// May have more open orders.
+    /// A trader that may have more open orders on the market than other accounts.
     MarketMaker,
-    /// Earns a commission on the orders that name it.
+    /// An intermediary that earns a commission on each order that names it as the broker.
     Broker,
-    /// Rules on disputed statements.
+    /// Decides disputes about merchants' settlement statements.
     Arbiter,
     /// Has only the rights of every member: it locks WMALL, votes and proposes. Needs protocol 3.
     Holder,
-    /// Shares the rewards of the merchants that name it. Needs protocol 3.
+    /// Receives part of the rewards of each merchant that names it as its community. Needs protocol
+    /// 3.
     Community,
 }
 
@@ -149,12 +151,13 @@ pub struct Staff {
     pub account: AccountId,
     /// What it may do.
     pub right: Right,
-    /// Units per UTC day: points moved for `till`, and POINT withdrawn for `finance`.
+    /// The most that this staff key may move per UTC day. With the right `till` this counts units
+    /// of the merchant's loyalty points, and with `finance` it counts units of POINT withdrawn.
     #[serde(with = "Decimal")]
     pub daily_limit: u64,
-    /// The day of its last use, counted from the Unix epoch.
+    /// The day on which the key last used part of its daily limit, in days since the Unix epoch.
     pub day: u64,
-    /// Units used on that day.
+    /// How much of `daily_limit` the key used on `day`.
     #[serde(with = "Decimal")]
     pub used: u64,
 }

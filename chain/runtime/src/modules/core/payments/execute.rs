@@ -58,9 +58,9 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
                 until_ms,
             })?));
         }
-        // Normally only the payee may void a hold. A suspended member may also void the holds that
-        // it pays, to recover funds reserved with its stolen key. Only a replacement key from the
-        // council can sign this.
+        // Normally only the payee may cancel a hold. The payer may too if it is a suspended member,
+        // so that it can recover funds that a thief reserved with its key. The stolen key is locked
+        // out, so only a replacement key from the council can send this action.
         Act::Void { hold }
             if is_suspended(context, &sender) && context.hold(hold)?.payer == sender =>
         {
@@ -118,8 +118,11 @@ fn void_hold(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
     Ok(context.void(hold)?)
 }
 
-/// Runs `first_use` and stores the sender's reference. If the reference is already used, emits
-/// `Repeated` for the same content, and fails for different content.
+/// Makes an action idempotent, using the sender's `reference` as the idempotency key.
+///
+/// If the reference is new, runs `first_use`, and stores the reference with `content`, the action's
+/// hash. Otherwise the same hash means a retry, which only emits `Repeated`, and a different hash
+/// is an error.
 pub(super) fn use_reference(
     context: &mut Context<'_, '_>,
     reference: String,
@@ -144,8 +147,9 @@ pub(super) fn use_reference(
     Ok(())
 }
 
-/// Runs another module's action once per reference of the sender. A retry must have the same `content`. Without a
-/// reference, the action runs every time.
+/// Runs another module's `action`, unless the sender has already used the idempotency key
+/// `reference`. A retry has no effect, and fails if its `content` differs from the first attempt.
+/// If `reference` is empty, the action always runs.
 pub(crate) fn once_per_reference(
     context: &mut Context<'_, '_>,
     reference: &str,

@@ -23,7 +23,7 @@ pub struct OpenHold {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "PaymentsQuery")]
 pub(crate) enum Query {
-    /// The first use of a sender's reference.
+    /// The transaction in which `sender` first used the idempotency key `reference`.
     Reference {
         sender: AccountId,
         reference: String,
@@ -33,7 +33,8 @@ pub(crate) enum Query {
         #[serde(with = "Decimal")]
         from: u64,
     },
-    /// An account's holds among the next 1000 open ones, and the id to continue from.
+    /// Searches up to 1,000 open holds, starting at the id `from`. Returns the holds that involve
+    /// `account`, and the id at which to continue the search.
     HoldsOf {
         account: AccountId,
         #[serde(with = "Decimal")]

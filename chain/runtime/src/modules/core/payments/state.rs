@@ -12,10 +12,11 @@ pub const REFERENCES: Table<(AccountId, String), Referenced> =
 pub(crate) const INVALID_REFERENCE_MESSAGE: &str =
     "a reference has 1 to 128 bytes, without control characters";
 
-/// The first use of a reference.
+/// Records the transaction that first used a payment reference (the sender's idempotency key), so
+/// that retries can be recognised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Referenced {
-    /// See [`Act::content`](super::Act::content).
+    /// The hash of the action, which a retry must match; see [`Act::content`](super::Act::content).
     #[serde(with = "Hexadecimal")]
     pub content: [u8; 32],
     /// The transaction that used the reference.

@@ -10,8 +10,9 @@ use crate::modules::prelude::*;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// Makes `key` the sender's only key. The sender's reader key and its shop's address key are
-    /// replaced too, if they are set.
+    /// Makes `key` the sender's only signing key. Also replaces the sender's encryption keys, if it
+    /// has registered them: the key for reading private data, and the key to which its shop's
+    /// buyers encrypt delivery addresses.
     Rotate {
         #[serde(with = "Hexadecimal")]
         key: PublicKey,

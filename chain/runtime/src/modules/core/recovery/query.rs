@@ -14,7 +14,8 @@ pub(crate) enum Query {
     Protection(AccountId),
     /// The keys that sign for an account, and how many of them must. It is null for an unused account.
     Signers(AccountId),
-    /// Like `protection`, for one of the account's guardians or, without one, for the council. It is null for others.
+    /// Like `protection`, but asked by `guardian`, or by the council if `guardian` is absent. The
+    /// result is null if `guardian` is not one of the account's guardians.
     Guarded {
         account: AccountId,
         guardian: Option<AccountId>,

@@ -4,7 +4,8 @@ use wmall_ledger::json::HexadecimalList;
 
 use crate::modules::prelude::*;
 
-/// The accounts that receive the allocations. The foundation has [an account of its own](crate::wmall::foundation).
+/// The accounts that receive each share (allocation) of the WMALL supply. The foundation is not
+/// listed, because it has [an account of its own](crate::wmall::foundation).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[expect(missing_docs, reason = "the fields are named after the allocations")]
 pub struct Beneficiaries {
@@ -33,13 +34,15 @@ pub struct Committee {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// Creates all WMALL, under this symbol. Nothing is released yet.
+    /// Creates the WMALL asset with this symbol, and its whole supply. The beneficiaries receive
+    /// nothing until WMALL is listed.
     Create {
         symbol: String,
         beneficiaries: Box<Beneficiaries>,
         committee: Committee,
     },
-    /// Declares the listing, which starts the releases, the split of the income, and the rewards.
+    /// Declares that WMALL is listed for trading. This starts the vesting of its allocations, the
+    /// periodic distribution of the network's income, and the rewards.
     List,
     /// Pays the sender's accrued dividends.
     Claim,

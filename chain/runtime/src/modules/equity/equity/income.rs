@@ -11,7 +11,8 @@ use crate::wmall::{
 /// The running totals of the income splits.
 pub const INCOME_TOTALS: Table<(), Income> = Table::new(EQUITY_MODULE, "income");
 
-/// The totals of all splits, in units of POINT.
+/// How much of the network's income has gone to dividends, the WMALL buyback and the treasury so
+/// far, in units of POINT.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]

@@ -9,7 +9,8 @@ use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::wmall::{BUYBACK_ACCOUNT, INCOME_ACCOUNT, LISTED, VALIDATORS_ACCOUNT, WMALL, treasury};
 
-/// The supply of WMALL, and the income. Amounts of WMALL and of POINT are in their units.
+/// A summary of WMALL's supply, and of how the network's income has been distributed. Amounts are
+/// in the smallest unit of WMALL or of POINT.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "EquityOverview")]
 pub struct Overview {
@@ -23,11 +24,14 @@ pub struct Overview {
     /// The WMALL that earns dividends.
     #[serde(with = "Decimal")]
     pub earning: u64,
-    /// All allocations. The beneficiary of the validators' allocation is the account that has its unreleased part.
+    /// Each share of the WMALL supply, and how much of it has been released. The validators' share
+    /// has no single recipient, so its `beneficiary` is the module account that keeps the
+    /// unreleased part.
     pub grants: Vec<Grant>,
-    /// The totals of all splits of the income.
+    /// The income that has gone to dividends, the buyback and the treasury so far.
     pub income: Income,
-    /// The POINT that waits for the next split.
+    /// The income, in POINT, that has been collected but not yet divided between dividends, the
+    /// buyback and the treasury.
     #[serde(with = "Decimal")]
     pub unsplit: u64,
     /// The POINT that the buyback has not spent yet.

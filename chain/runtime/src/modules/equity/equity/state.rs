@@ -7,7 +7,7 @@ use crate::modules::prelude::*;
 /// The validators' allocation is not listed, because it has no single beneficiary.
 pub const GRANTS: Table<(), Vec<Grant>> = Table::new(EQUITY_MODULE, "grants");
 
-/// An allocation with its progress.
+/// One share of the WMALL supply, its recipient, and how much of it has been released so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Grant {
     /// The allocation.

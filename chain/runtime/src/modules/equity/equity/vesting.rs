@@ -10,7 +10,8 @@ pub const LAST_MONTH: u32 = 36;
 /// The validator rewards last this many months.
 const VALIDATOR_REWARD_MONTHS: u32 = 120;
 
-/// A part of the supply.
+/// A fixed share of the WMALL supply that is set aside for one purpose, such as research or the
+/// team.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the names say it all")]

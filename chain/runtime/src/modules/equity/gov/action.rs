@@ -13,7 +13,9 @@ pub const PROPOSAL_PAGE: usize = 25;
 /// The module's name, which is the topic of its events.
 pub(super) const NAME: &str = "gov";
 
-/// An action of the governance module. All but `Lock`, `SetGroup` and `Answer` need the association.
+/// An action of the governance module. `Lock`, `SetGroup` and `Answer` can be used while the
+/// council still governs. The others become available when `HandOver` passes its powers to the
+/// members' association.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "GovAction")]
@@ -27,14 +29,15 @@ pub enum Act {
         #[serde(with = "Decimal")]
         units: u64,
     },
-    /// The council assigns a member to a controlling group. An empty name removes the member from
-    /// its group.
+    /// The council assigns a member to a controlling group: a set of members under common control,
+    /// which casts a single ballot. An empty name removes the member from its group.
     SetGroup { member: AccountId, group: String },
     /// A member stands for election with this validator, and locks its stake.
     Stand(Node),
     /// A candidate withdraws, and gives up its seat.
     Retire,
-    /// A merchant registers a follower, in place of its earlier one.
+    /// A merchant registers a follower, a node that follows the chain without voting. It replaces
+    /// the merchant's previous follower.
     Follow(Node),
     /// A member approves these candidates in the open election.
     Elect { candidates: Vec<AccountId> },
@@ -42,13 +45,15 @@ pub enum Act {
     Propose(Motion),
     /// Votes on a proposal.
     Vote { proposal: u64, approves: bool },
-    /// A validator answers a roll call with the validators and candidates that it is connected to.
+    /// A validator answers a roll call, the periodic check of which nodes are online. It lists the
+    /// validators and candidates that it is connected to.
     Answer {
         roll_call: u64,
         #[serde(with = "HexadecimalList")]
         connected: Vec<PublicKey>,
     },
-    /// Cancels a proposal that has passed and is not executed yet. It is a protective measure of the seats.
+    /// Cancels a proposal that has passed but has not been executed yet. The validators decide on
+    /// the cancellation, and it takes effect without the usual delay.
     Cancel { proposal: u64 },
     /// Like `Propose`, but opens a weighted vote among several options. An approved script counts
     /// the ballots.
@@ -57,7 +62,8 @@ pub enum Act {
         script: u32,
         options: Vec<String>,
     },
-    /// Votes on a proposal that has a script, in the script's own notation.
+    /// Votes in a poll that `ProposePoll` opened. The script that counts the poll's ballots defines
+    /// the format of `ballot`.
     Cast { proposal: u64, ballot: String },
 }
 

@@ -22,7 +22,7 @@ const NODE_KEY_BY_MEMBER: Table<AccountId, PublicKey> = Table::new(GOV_MODULE, "
 /// The keys that have equivocated.
 pub const OFFENDERS: Table<PublicKey, ()> = Table::new(GOV_MODULE, "offenders");
 
-/// A node's statement that it runs for a member.
+/// A node's key and address, with its signed statement that a given consortium member operates it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[schemars(rename = "MemberNode")]
 pub struct Node {
@@ -79,7 +79,8 @@ pub struct Candidate {
     /// The units of WMALL that must stay locked.
     #[serde(with = "Decimal")]
     pub stake: u64,
-    /// Whether it has withdrawn, or has equivocated. It stays listed until its seat has ended.
+    /// Whether the candidate has withdrawn, or has been caught signing conflicting votes. It stays
+    /// in the list of candidates until it is no longer a validator.
     pub is_retiring: bool,
 }
 
@@ -151,8 +152,9 @@ pub(super) fn is_seated(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
             .is_some_and(|next| next.keys.contains(key))
 }
 
-/// Lists the sender as a candidate, or replaces its details, and locks enough WMALL to cover the
-/// stake. Returns whether the member has a seat under another key.
+/// Registers the sender as a candidate for validator, or replaces its details, and locks enough of
+/// its WMALL for the required stake. Returns whether the sender is already a validator under a
+/// different node key.
 pub(super) fn stand_for_election(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> {
     let member = active_sender(context)?.account;
     let stake = context.parameter(&STAKE);
@@ -204,8 +206,9 @@ pub(super) fn retire_candidate(
     Ok(())
 }
 
-/// Stores the candidates without the retired ones. A retiring candidate stays, with its stake,
-/// while any of its keys has a seat.
+/// Stores the list of candidates, leaving out those that are retiring. A retiring candidate is
+/// kept, and its stake stays locked, while any of its keys is in the current or the next validator
+/// set.
 pub(super) fn save_without_retired(
     context: &mut Context<'_, '_>,
     seats: &wmall_ledger::Seats,

@@ -1,4 +1,5 @@
-//! Elections: each voter approves up to 21 candidates, and each of them gets the voter's whole weight.
+//! Elections of validators by approval voting. Each voter names up to 21 candidates, and every
+//! named candidate receives the voter's full voting weight.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,8 @@ pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking")
 /// Each voter's last ballot: the election's number, the weight, and the candidates.
 const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> =
     Table::new(GOV_MODULE, "election-ballots");
-/// The weight of the ballots in the open election. Like the tables below, it needs protocol 4.
+/// The total voting weight of all ballots cast in the open election. Like the tables below, it
+/// needs protocol 4.
 const ELECTION_TURNOUT_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
 /// The number of seats that the open election fills, if it is a by-election.
 const VACANCIES: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
@@ -39,7 +41,7 @@ pub struct Election {
     pub until_ms: u64,
     /// When the next election starts.
     pub next_ms: u64,
-    /// The weight that approves each candidate.
+    /// For each candidate, the total voting weight of the ballots that name it.
     pub votes: Vec<(AccountId, u64)>,
 }
 
@@ -216,8 +218,8 @@ pub(super) fn close_election(context: &mut Context<'_, '_>) {
     }
 }
 
-/// Removes a member from the current ranking, so that it cannot return with another key before the
-/// next election.
+/// Removes a member from the ranked result of the last election, so that it cannot become a
+/// validator again under another key before the next election.
 pub(super) fn disqualify(context: &mut Context<'_, '_>, member: &AccountId) {
     if let Some(mut ranking) = context.get(&RANKING, &()) {
         ranking.retain(|ranked| ranked != member);
@@ -258,8 +260,8 @@ pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) 
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
 }
 
-/// Adds a member to the ranking, so that its new key can take over its seat even if the member was
-/// never elected.
+/// Appends a member to the ranked result of the last election, unless it is already there. This
+/// lets a validator that was never elected keep its seat when it changes its node key.
 pub(super) fn add_to_ranking(context: &mut Context<'_, '_>, member: AccountId) {
     let mut ranking = context.get(&RANKING, &()).unwrap_or_default();
     if !ranking.contains(&member) {

@@ -8,8 +8,8 @@ use crate::modules::prelude::*;
 /// A step that applies the rules of protocol 4 or 5 to the existing members.
 #[derive(Encode, Decode)]
 pub(crate) enum Migration {
-    /// Applies protocol 4's effects of each member's status to one page of members, starting at
-    /// this id.
+    /// Migrates one page of members to protocol 4, starting at this id: freezes the accounts of
+    /// suspended members, and records a departure time for revoked members.
     Members { from: u32 },
     /// Withdraws the permits of one suspended member's staff.
     Staff(AccountId),
